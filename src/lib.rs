@@ -49,7 +49,7 @@ pub mod config {
         StatusRange, SyncConfig, Target, Template, TemplateContext as Circumstances, TlsConfig, TlsVersion,
         TracingConfig, UpstreamConfig, UpstreamHost, UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents,
         ValueMatch, WeightedAction as RoutePart, addresses_conflict as clash, arguments,
-        identity_keys_differ as has_other_identities, json_schema, closest_name as nearest,
+        closest_name as nearest, identity_keys_differ as has_other_identities, json_schema,
         required_prefix as plain_beginning, rule_from_object as rule_of_object, rule_object_schema,
     };
 }
@@ -126,9 +126,9 @@ pub mod admin {
 #[doc(hidden)]
 pub mod admission {
     pub use weir_node::admission::{
-        ANNOUNCE_WAIT_MAX as ANNOUNCE_MAX, AdmissionDriver as Rights, FlushFuture as Announced, GossipWaker as OnDue,
-        LATENCY_BUCKETS, LeaseWaits as ConfirmationWaits, Slots, WaitLog, WaitOutcome as WaitEnd,
-        bucket_index as bucket_of, get_in_touch, micros, wall_clock,
+        ANNOUNCE_WAIT_MAX as ANNOUNCE_MAX, AdmissionDriver as Rights, FlushFuture as Announced,
+        GossipWaker as OnDue, LATENCY_BUCKETS, LeaseWaits as ConfirmationWaits, Slots, WaitLog,
+        WaitOutcome as WaitEnd, bucket_index as bucket_of, get_in_touch, micros, wall_clock,
     };
 }
 

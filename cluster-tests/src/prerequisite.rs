@@ -83,7 +83,10 @@ impl Prerequisite {
 #[must_use]
 pub fn declare(prerequisites: &[Prerequisite]) -> bool {
     DECLARED.with_borrow_mut(|declared| declared.extend(prerequisites));
-    let missing: Vec<_> = prerequisites.iter().flat_map(|each| each.missing_parts()).collect();
+    let missing: Vec<_> = prerequisites
+        .iter()
+        .flat_map(|each| each.missing_parts())
+        .collect();
     if missing.is_empty() {
         return true;
     }

@@ -205,7 +205,11 @@ async fn respond(request: Request<Incoming>, state: &State) -> Result<Response<F
         counts.held_responses += 1;
     }
     // The sender lives in `state`, so the wait cannot fail.
-    let _ = state.is_holding_responses.subscribe().wait_for(|held| !held).await;
+    let _ = state
+        .is_holding_responses
+        .subscribe()
+        .wait_for(|held| !held)
+        .await;
     state.counts().held_responses -= 1;
     let delay = request.headers().get(DELAY_HEADER);
     if let Some(millis @ 1..) = delay.and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {

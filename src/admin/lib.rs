@@ -22,5 +22,5 @@ pub mod troubles;
 pub mod views;
 
 pub use self::api::router::TIMEOUT;
-pub use self::node::{AdminError, ClientAdmin, ReportCompleteness, LimitsChange, Node, TierSelection};
+pub use self::node::{AdminError, ClientAdmin, LimitsChange, Node, ReportCompleteness, TierSelection};
 pub use self::server::{Admin, AdminListener, CONNECTIONS_MAX};

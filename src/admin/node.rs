@@ -20,7 +20,7 @@ use crate::views::{
     UnbanView,
 };
 
-/// The interface through which the admin API inspects and controls this node. The composition root implements it.
+/// The interface through which the admin API inspects and controls this node. `weir-gateway-node` implements it.
 #[async_trait]
 pub trait Node: Send + Sync + 'static {
     /// Returns the wall-clock time.
@@ -156,7 +156,7 @@ pub enum AdminError {
     Unavailable(String),
 }
 
-/// The operations that commands about individual clients need from a node, in addition to its limiter.
+/// The node operations for looking up, limiting and reporting on individual clients.
 #[async_trait]
 pub trait ClientAdmin: Send + Sync {
     /// Returns every key under which `rule` could count the client `name`.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use weir_core::{SyncMode, UnixMillis};
 use weir_node::peers::{self, Incarnation};
-use weir_node::{ExceededLimit, ClusterState};
+use weir_node::{ClusterState, ExceededLimit};
 use weir_telemetry::problem::{Finding, Problem};
 
 use super::metrics::Metrics;
@@ -44,7 +44,7 @@ pub struct StatusInputs {
     pub metrics: Metrics,
 }
 
-/// Returns the status of the cluster, with the problems that follow from `peers` and `insight`.
+/// Returns the status of the cluster, with the problems derived from `peers` and `inputs`.
 #[must_use]
 pub fn status(peers: &PeersView, inputs: &StatusInputs) -> StatusView {
     let published = inputs.troubles.iter().map(|(node, troubles)| {
@@ -55,8 +55,8 @@ pub fn status(peers: &PeersView, inputs: &StatusInputs) -> StatusView {
     status_with(peers, inputs, &cluster, &published.collect())
 }
 
-/// Returns the status with the problems that a monitor has detected: those of the `cluster`, and the `local` ones of each node.
-/// Ignores `troubles` and `has_share` in `insight`.
+/// Returns the status with problems that were already detected: `cluster` has the cluster-wide ones, and `local` those of each
+/// node. Ignores `troubles` and `has_share` in `inputs`.
 #[doc(hidden)]
 #[must_use]
 pub fn status_with(

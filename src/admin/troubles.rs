@@ -1,4 +1,4 @@
-//! The released form of the problems that a node publishes. It gets no new variants: add those to [`Problem`]. Pure.
+//! Node problems in the form that earlier releases export. Add new variants to [`Problem`] instead. Does no I/O.
 
 use serde::{Deserialize, Serialize};
 use weir_telemetry::problem::{self, Degradation, Problem};
@@ -59,7 +59,7 @@ pub enum LocalProblem {
 }
 
 impl LocalProblem {
-    /// Encodes the leading entries of `troubles` for publication to peers.
+    /// Encodes the leading entries of `problems` for publication to peers.
     #[must_use]
     #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
     pub fn to_text(problems: Vec<Self>) -> String {

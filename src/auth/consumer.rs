@@ -35,8 +35,8 @@ pub struct Issuer {
     pub algorithm: Option<&'static str>,
     /// The accepted audiences, of which a token must name one. If empty, any audience is accepted.
     pub audiences: Vec<String>,
-    /// Claims that its tokens must have.
+    /// The claims that tokens from this issuer must have.
     pub claims: Vec<RequiredClaim>,
-    /// How `published` is fetched.
+    /// The options for fetching the JWKS at `published`.
     pub fetch: FetchOptions,
 }

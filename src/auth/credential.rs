@@ -38,7 +38,8 @@ pub struct Credential {
     pub hash: CredentialHash,
 }
 
-/// The times from which API keys are rejected. The released [`Credential`] has no field for them.
+/// The expiry time of each API key, by hash. It is separate because adding a field to [`Credential`] would break the public
+/// API.
 pub type KeyExpiries = BTreeMap<CredentialHash, UnixMillis>;
 
 impl CredentialHash {

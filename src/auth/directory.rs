@@ -457,7 +457,10 @@ mod tests {
         };
         let basic = header_map(&[("authorization", "basic YWxpY2U6czM=")]);
         assert_eq!(name(&basic, ""), Ok("alice"));
-        assert_eq!(name(&header_map(&[("authorization", "Bearer k1")]), ""), Ok("alice"));
+        assert_eq!(
+            name(&header_map(&[("authorization", "Bearer k1")]), ""),
+            Ok("alice")
+        );
         assert_eq!(name(&HeaderMap::new(), "x=1&key=%6b1"), Ok("alice"));
         assert_eq!(
             name(&header_map(&[("authorization", "Bearer alice:s3")]), ""),

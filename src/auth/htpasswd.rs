@@ -173,7 +173,8 @@ fn sha_rounds(hash: &str) -> Option<u32> {
         [_, id, rounds, salt, digest] => (id, rounds.strip_prefix("rounds=")?.parse().ok()?, salt, digest),
         _ => return None,
     };
-    let is_valid = is_crypt_base64(salt, salt.len().max(1)) && is_crypt_base64(digest, if id == "5" { 43 } else { 86 });
+    let is_valid =
+        is_crypt_base64(salt, salt.len().max(1)) && is_crypt_base64(digest, if id == "5" { 43 } else { 86 });
     (is_valid && rounds >= 1_000).then_some(rounds)
 }
 

@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AuthRejection {
-    /// The outcome over all credential locations.
+    /// The overall reason for the failure, after all credential locations were tried.
     pub unproven: AuthFailure,
     /// The reason the request's JWT was rejected, if it had one.
     pub token: Option<TokenRejection>,

@@ -240,7 +240,10 @@ mod tests {
     fn an_event_is_one_line_of_text_whatever_is_in_it() {
         let hostile = "INFO a=b\nERROR forged \u{9b}2J\u{202e}\n";
         let shown = "INFO a=b\\nERROR forged \\u{9b}2J\\u{202e}\n";
-        assert_eq!(escaped_output(LineFormat::Text { coloured: false }, hostile), shown);
+        assert_eq!(
+            escaped_output(LineFormat::Text { coloured: false }, hostile),
+            shown
+        );
         let colours = format!("\u{1b}[32m{hostile}");
         assert_eq!(
             escaped_output(LineFormat::Text { coloured: true }, &colours),

@@ -46,10 +46,10 @@ pub(super) struct Rendered {
     pub(super) json: String,
 }
 
-/// Prints the output of `look` once, or repeatedly in watch mode. Returns the value that comes with the output.
+/// Prints the output of `render` once, or repeatedly in watch mode. Returns the value that `render` returned with it.
 ///
 /// # Errors
-/// `look` fails, which ends the watch, or standard output cannot be written.
+/// `render` fails, which ends the watch, or standard output cannot be written.
 pub(super) async fn show<T>(
     is_watch: bool,
     as_json: bool,

@@ -63,7 +63,7 @@ async fn wait_for_nodes(node: &mut AdminClient, mode: SyncMode) -> anyhow::Resul
     }
 }
 
-/// The live nodes that do not report `mode`, with what they report.
+/// Describes each live node that does not report `mode`, with the mode that it reports instead.
 fn lagging_nodes(peers: &PeersView, mode: SyncMode) -> Vec<String> {
     let lagging = live_nodes(peers).filter(|node| node.mode != Some(mode));
     let describe = |node: &NodeView| match node.mode {

@@ -17,7 +17,7 @@ use crate::thread::{GossipThread, Signals};
 use crate::transport::socket::BoundSocket;
 use crate::{crypto, snapshot};
 
-/// The entry point that starts the gossip thread of a node.
+/// Starts the gossip thread of a node. The type has no state, only constructors of [`ClusterHandle`].
 pub struct Cluster;
 
 impl Cluster {

@@ -414,7 +414,11 @@ async fn a_restarted_node_takes_the_place_of_its_former_life() {
 #[tokio::test]
 async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
     let folder = tempfile::tempdir().unwrap();
-    let ring = |keys: &[u64]| keys.iter().map(|seed| gossip_key(*seed) + "\n").collect::<String>();
+    let ring = |keys: &[u64]| {
+        keys.iter()
+            .map(|seed| gossip_key(*seed) + "\n")
+            .collect::<String>()
+    };
     let file = |name: &str| folder.path().join(name);
     let names = ["a", "b"];
     for name in names {

@@ -165,7 +165,8 @@ impl GossipThread {
         let problems = watch::Sender::default();
         let credentials = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
-        let (membership_sender, membership_commands) = mpsc::channel::<MembershipCommand>(QUEUED_COMMANDS_MAX);
+        let (membership_sender, membership_commands) =
+            mpsc::channel::<MembershipCommand>(QUEUED_COMMANDS_MAX);
         let (driver_sender, driver_commands) = mpsc::channel(QUEUED_COMMANDS_MAX);
         let (inquiry_sender, inquiries) = mpsc::channel(QUEUED_QUERIES_MAX);
         let handle = ClusterHandle {

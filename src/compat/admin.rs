@@ -1,4 +1,4 @@
-//! The released bodies of the admin API that the node has since extended.
+//! Admin API response bodies as the public library API defines them, without the fields that were added later.
 
 use serde::{Deserialize, Serialize};
 use weir_admin::views::{ClientWindowView, RankedView, RuleView};

@@ -1,4 +1,4 @@
-//! The released `Config`.
+//! The `Config` of the public API, kept for backward compatibility.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl Config {
     #[doc(hidden)]
     pub const REQUEST_LIMIT_PREFIX: &str = current::Config::REQUEST_LIMIT_PREFIX;
 
-    /// Validates the merged layers.
+    /// Parses and validates the merged settings of the file, environment and flags.
     ///
     /// # Errors
     /// Lists every unknown key, invalid value and contradiction. A setting that this struct has no field for is also an error.
@@ -236,7 +236,8 @@ impl Config {
         self.clone().convert()
     }
 
-    /// Converts `config`, which was read from `layer`. Fails if that would drop a setting, so no list of newer keys is needed.
+    /// Converts the internal `config`, which was parsed from `layer`. Fails if the conversion would drop a setting, so no list
+    /// of newer keys is needed.
     pub(super) fn without_loss(config: &current::Config, layer: &Layer) -> Result<Self, ConfigErrors> {
         let released: Self = config.clone().convert();
         let mut kept = released.current();

@@ -1,4 +1,4 @@
-//! The released `Manifests`, and the options of its `check`.
+//! The `Manifests` type of the public API and the options of its `check`, kept for backward compatibility.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -23,7 +23,7 @@ impl Settings {
         current::Config::from_yaml(name, text).map(Self)
     }
 
-    /// Validates the merged layers.
+    /// Parses and validates the merged settings of the file, environment and flags.
     ///
     /// # Errors
     /// Lists every unknown key, invalid value and contradiction.
@@ -44,7 +44,7 @@ impl Settings {
     }
 }
 
-/// Converts a released [`Config`], with the default of each newer setting.
+/// Converts a [`Config`], using the default for each setting that it has no field for.
 impl From<Config> for Settings {
     fn from(config: Config) -> Self {
         Self(config.convert())

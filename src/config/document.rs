@@ -19,7 +19,8 @@ pub struct Item {
     origin: Origin,
     comments: Vec<String>,
     kind: ItemKind,
-    /// The form with variable references that a configuration file uses for this scalar, if it has any.
+    /// This scalar with its environment variable references, for writing to a configuration file. `None` if it has no
+    /// references.
     secret: Option<Box<Secret>>,
 }
 
@@ -133,7 +134,8 @@ impl Item {
         Self::text(origin, &secret.text).with_references(secret)
     }
 
-    /// Makes a configuration file write the equivalent `secret` instead of this scalar, if `secret` has a variable.
+    /// Attaches `secret`, so that the YAML output has its variable references instead of this scalar's text. Does nothing if
+    /// `secret` has no variable.
     #[doc(hidden)]
     pub fn with_references(mut self, secret: Secret) -> Self {
         self.secret = (!secret.variables.is_empty()).then(|| Box::new(secret));

@@ -50,7 +50,7 @@ mod warnings;
 pub mod yaml;
 
 pub use diagnostics::error::{
-    ConfigError, ConfigErrors, ErrorCollector, Location, Origin, did_you_mean, closest_name,
+    ConfigError, ConfigErrors, ErrorCollector, Location, Origin, closest_name, did_you_mean,
 };
 pub use diagnostics::key_path::{KeyPath, PathStep};
 pub use load::arguments::{Argument, ArgumentValues, arguments};

@@ -14,7 +14,8 @@ const DEPTH_MAX: usize = 64;
 const COPIED_VALUES_MAX: usize = 2_000_000;
 /// The maximum bytes of text that aliases may copy: a certificate chain for each of 10,000 upstreams.
 const COPIED_BYTES_MAX: usize = 64 << 20;
-/// Also limits copied text to this multiple of [`Bounds::bytes`], which is the lower limit for small kinds of input.
+/// The maximum text that aliases may copy, as a multiple of [`Bounds::bytes`]. For small inputs this is stricter than
+/// [`COPIED_BYTES_MAX`].
 const COPIED_BYTES_FACTOR: usize = 8;
 
 /// The size limits of one kind of input.
@@ -220,7 +221,9 @@ mod tests {
     };
 
     fn check(text: &str) -> Result<(), BoundError> {
-        Budget::new(SMALL_BOUNDS).check(text).map_err(|(exceeded, _)| exceeded)
+        Budget::new(SMALL_BOUNDS)
+            .check(text)
+            .map_err(|(exceeded, _)| exceeded)
     }
 
     fn nested_yaml(levels: usize, inner: &str) -> String {
@@ -240,7 +243,11 @@ mod tests {
             (nested_yaml(64, "x"), nested_yaml(65, "x"), BoundError::Depth),
             (aliased(31), aliased(32), BoundError::Depth),
             (list(199), list(200), BoundError::Values(200)),
-            (aliased_yaml(500, 16), aliased_yaml(500, 17), BoundError::AliasText(8000)),
+            (
+                aliased_yaml(500, 16),
+                aliased_yaml(500, 17),
+                BoundError::AliasText(8000),
+            ),
         ] {
             assert_eq!((check(&within), check(&beyond)), (Ok(()), Err(exceeded)));
         }

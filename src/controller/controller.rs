@@ -20,8 +20,8 @@ use crate::metrics::ApiserverMetrics;
 use crate::options::Options;
 use crate::reconciler::{ReconcileResult, TranslateFn, reconcile};
 use crate::reflector::{
-    EVENT_QUEUE_CAPACITY, Fetcher, ObjectCache, ReferenceLoader, ReferencesFn, Snapshot, Store, SyncState, WatchSource,
-    Watcher, publisher,
+    EVENT_QUEUE_CAPACITY, Fetcher, ObjectCache, ReferenceLoader, ReferencesFn, Snapshot, Store, SyncState,
+    WatchSource, Watcher, publisher,
 };
 use crate::status_writer::{ServiceOwnership, StatusWriter, WriteHistory};
 

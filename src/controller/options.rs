@@ -31,7 +31,8 @@ pub struct LeaderOptions {
     pub lease: String,
     /// A name that is unique among all processes, such as the pod name.
     pub identity: String,
-    /// The labels of all Services in an [`weir_kubernetes::Answer`]. Other Services with these labels are deleted.
+    /// The labels of all Services that the controller creates. Services with these labels that are no longer desired are
+    /// deleted.
     pub service_labels: BTreeMap<String, String>,
     /// A Service of the installation, in this node's namespace. If it exists, it owns the Services that this node creates, so that
     /// Kubernetes deletes them on uninstall.
@@ -45,7 +46,7 @@ pub struct Timing {
     pub batch_delay: Duration,
     /// The batching time for changes that affect only statuses, and so no configuration.
     pub status_batch_delay: Duration,
-    /// The time after startup at which the object cache replaces the resources that are not listed yet.
+    /// The timeout of the initial sync. After it, resources that are not listed yet are loaded from the object cache.
     pub sync_timeout: Duration,
     /// The idle time after which a watch is considered broken.
     pub watch_timeout: Duration,

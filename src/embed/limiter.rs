@@ -104,7 +104,11 @@ impl RateLimiter {
     /// a `tracing` warning.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
-        let Node { counts, cluster_node: member, .. } = &*self.node;
+        let Node {
+            counts,
+            cluster_node: member,
+            ..
+        } = &*self.node;
         let unenforced = || counts.unenforced_rules(&member.limiter().rules(), wall_clock());
         Problem::from_detected(member.monitor().problems(), unenforced)
     }

@@ -162,7 +162,9 @@ impl Node {
                 weir_node::AttemptResult::Pending(pending) => {
                     match self.decider.try_finish(charges, pending, now) {
                         Ok(decided) => decided,
-                        Err(pending) => return Ok(DecisionAttempt::Pending(Box::new(PendingStep::Decision(pending)))),
+                        Err(pending) => {
+                            return Ok(DecisionAttempt::Pending(Box::new(PendingStep::Decision(pending))));
+                        }
                     }
                 }
             },
@@ -176,7 +178,9 @@ impl Node {
         };
         Ok(match announcement {
             None => DecisionAttempt::Decided(verdict),
-            Some(announcement) => DecisionAttempt::Pending(Box::new(PendingStep::Announcement(verdict, announcement))),
+            Some(announcement) => {
+                DecisionAttempt::Pending(Box::new(PendingStep::Announcement(verdict, announcement)))
+            }
         })
     }
 
@@ -201,7 +205,7 @@ impl Node {
         verdict
     }
 
-    /// Records and announces a final decision, and holds the costs that are known only later.
+    /// Records and announces a final decision. Costs that depend on the response are counted provisionally, in a [`Hold`].
     fn finalize(
         &self,
         decision: &Decision,

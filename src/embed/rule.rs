@@ -65,9 +65,10 @@ impl RuleSet {
         }
     }
 
-    /// Fails if a rule that the application needs cannot be enforced. Those are the `used` ones if it has declared them.
+    /// Fails if a required rule cannot be enforced. If `used` is not empty, it lists the required rules.
     ///
-    /// Otherwise a node that `may_share` a gateway's file needs only some of its rules, and the others cause a warning.
+    /// Otherwise, with `may_share` (the file may be shared with a gateway), only some rules must work, and the others cause a
+    /// warning.
     pub(crate) fn validate(&self, used: &[String], may_share: bool) -> Result<(), Error> {
         if !used.is_empty() {
             return used.iter().try_for_each(|name| self.get(name).map(drop));

@@ -148,7 +148,10 @@ async fn respond(request: Request<Incoming>, echo: &EchoState) -> Response<Full<
         return json_response(StatusCode::OK, &json!({ "requests": requests }));
     }
     if request.uri().path() == PEAK_PATH {
-        return json_response(StatusCode::OK, &json!({ "peak": echo.peak_in_flight.load(Relaxed) }));
+        return json_response(
+            StatusCode::OK,
+            &json!({ "peak": echo.peak_in_flight.load(Relaxed) }),
+        );
     }
     let _in_flight = echo.track_request(request.headers().get(CLIENT_HEADER).cloned());
     let count = echo.requests.fetch_add(1, Relaxed) + 1;

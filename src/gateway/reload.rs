@@ -24,8 +24,8 @@ use crate::config::source::{ConfigLoader, ConfigSource};
 use crate::kubernetes::{KubernetesState, KubernetesWatcher};
 use crate::lifecycle::Gateway;
 
-/// The pause after a reload. It lets a request that was routed under the previous rules reach the limiter before they change
-/// again. The limiter retains those rules while the request waits.
+/// The pause after a reload, so that requests routed under the previous rules reach the limiter before the rules change again.
+/// The limiter retains those rules while a request waits.
 pub(super) const RELOAD_PAUSE: Duration = Duration::from_millis(10);
 
 /// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
@@ -65,7 +65,11 @@ impl Gateway {
 
     /// Reloads from `source` on each SIGHUP, on changes of Kubernetes resources, and on file changes if `reload.interval` is
     /// set. Triggers that arrive during a reload are coalesced.
-    pub(super) async fn reload_on_triggers(&mut self, hangups: &mut Signal, source: &ConfigSource) -> Infallible {
+    pub(super) async fn reload_on_triggers(
+        &mut self,
+        hangups: &mut Signal,
+        source: &ConfigSource,
+    ) -> Infallible {
         let mut files = self.watch_files(source, source.file.clone()).await;
         let objects = self.kubernetes.as_ref().map(KubernetesWatcher::objects);
         let load = match &objects {
@@ -162,7 +166,10 @@ impl Gateway {
         count.fetch_add(1, Relaxed);
         let failure = outcome.as_ref().err();
         let reasons = failure.into_iter().flat_map(ReloadFailure::reasons);
-        self.parts.reload_stats.last_error.store(reasons.map(Arc::new).next());
+        self.parts
+            .reload_stats
+            .last_error
+            .store(reasons.map(Arc::new).next());
     }
 
     /// Logs a warning for each rule with a runtime override, because that takes precedence over the reloaded file.

@@ -246,7 +246,11 @@ mod tests {
 
     #[tokio::test]
     async fn addresses_that_refuse_or_drop_connections_are_passed_over() {
-        let (refusing, full, working) = (bound_socket(), bound_socket().listen(0).unwrap(), bound_socket().listen(1).unwrap());
+        let (refusing, full, working) = (
+            bound_socket(),
+            bound_socket().listen(0).unwrap(),
+            bound_socket().listen(1).unwrap(),
+        );
         let addresses = [refusing.local_addr(), full.local_addr(), working.local_addr()].map(Result::unwrap);
         // Linux ignores further SYNs once the backlog is full.
         let _queued = TcpStream::connect(addresses[1]).await.unwrap();

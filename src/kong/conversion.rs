@@ -1,4 +1,4 @@
-//! The entry points, which convert files or a tree and validate the result.
+//! The public functions that convert Kong files or an in-memory tree, and validate the result.
 
 use weir_auth::CredentialHash;
 use weir_config::document::Item;

@@ -36,8 +36,8 @@ pub struct Options {
     pub namespace: String,
     /// The name of this installation within the namespace; a valid label value.
     pub instance: String,
-    /// Whether another controller still serves the objects. Then no status is written, and the Gateways' Services take neither the
-    /// addresses nor the annotations that the Gateways request, which could move DNS records.
+    /// Whether Weir runs alongside another controller that still serves the objects. If so, it writes no status, and omits the
+    /// requested addresses and annotations from the Gateways' Services, because they could move DNS records.
     pub is_trial: bool,
     /// The labels that select exactly Weir's pods.
     pub pod_labels: BTreeMap<String, String>,
@@ -45,8 +45,8 @@ pub struct Options {
     pub service_spec: Map<String, Value>,
     /// The annotations of each Gateway's Service.
     pub service_annotations: BTreeMap<String, String>,
-    /// The annotation and label keys that a Gateway may set on its Service, each with an optional final `*`. If empty, it may set
-    /// all but those of `service_annotations`.
+    /// The annotation and label keys that a Gateway may set on its Service; a final `*` is a wildcard. If empty, all keys
+    /// except those in `service_annotations` are allowed.
     pub gateway_keys: Vec<String>,
     /// The hosts on which namespaces trust each other: `NAME`, `*.NAME` or `*`.
     pub shared_hosts: Vec<String>,

@@ -29,7 +29,7 @@ pub use self::counts::waits::{CompletedWaits, WaitCounts};
 pub use self::counts::{DecisionCounts, DecisionTotals, DenialStats, RuleStats};
 pub use self::decision::{Announcement, AttemptResult, Decider, PendingDecision, WaitBudget};
 pub use self::monitor::{
-    ExceededLimit, CapacityStats, ClusterState, LeaseStats, Monitor, MonitorSources, periods_by_id,
+    CapacityStats, ClusterState, ExceededLimit, LeaseStats, Monitor, MonitorSources, periods_by_id,
 };
 pub use counts::rules::RuleCounters;
 pub use counts::sharded::{Sharded, ShardedMap};

@@ -262,7 +262,10 @@ impl EnvoyStats {
     pub(super) fn response_times(&self) -> (Vec<u64>, Duration) {
         let counts = self.response_histogram.iter().map(|count| count.load(Relaxed));
         let counts = counts.collect();
-        (counts, Duration::from_micros(self.response_sum_micros.load(Relaxed)))
+        (
+            counts,
+            Duration::from_micros(self.response_sum_micros.load(Relaxed)),
+        )
     }
 }
 

@@ -19,7 +19,7 @@ mod time;
 
 pub use cluster::{
     FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Generation, LinkHealth, LinkState,
-    NoSharePolicy, NodeId, NodeIdError, OverflowPolicy, ReplicaId, SendThresholds, SyncMode, PEER_WAIT_MAX,
+    NoSharePolicy, NodeId, NodeIdError, OverflowPolicy, PEER_WAIT_MAX, ReplicaId, SendThresholds, SyncMode,
     WINDOW_MILLIS_MAX, token_wait,
 };
 pub use key::{
@@ -30,6 +30,6 @@ pub use rule::{
     Algorithm, CompositeKey, CountBy, DenialResponse, FailPolicy, HeaderSettings, HeaderStyle, Hits, KeyPart,
     Limit, LimitKind, LlmTokens, MissingPolicy, Money, Price, PropertiesByRule, RequestHits, Rule, RuleError,
     RuleIds, RuleOptions, RuleProperties, RuleScope, RuleSet, Selector, StatusRange, TokenCost, WindowLimit,
-    Windows, parent_rule_name, has_service_key, is_model_match,
+    Windows, has_service_key, is_model_match, parent_rule_name,
 };
 pub use time::{Now, Period, UnixMillis, Window};

@@ -242,9 +242,14 @@ mod tests {
             to.one(it.total);
         }),
         counter("opened_by", &["who"], "By whom", |it, to| to.each(&it.by_user)),
-        gauge("bell", &["side", "button"], "How it rings", |it: &TestSource, to| {
-            to.labeled([Some("front"), None], it.optional_value.unwrap_or_default());
-        })
+        gauge(
+            "bell",
+            &["side", "button"],
+            "How it rings",
+            |it: &TestSource, to| {
+                to.labeled([Some("front"), None], it.optional_value.unwrap_or_default());
+            },
+        )
         .only_where(|it| it.optional_value.is_some()),
     ];
 
@@ -270,7 +275,10 @@ mod tests {
                 "bell [(\"side\", \"front\")] Whole(7)",
             ]
         );
-        let silent = TestSource { optional_value: None, ..door };
+        let silent = TestSource {
+            optional_value: None,
+            ..door
+        };
         assert_eq!(
             TEST_METRICS
                 .iter()

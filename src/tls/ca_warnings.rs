@@ -38,7 +38,7 @@ pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, n
     all.iter().enumerate().filter_map(describe).collect()
 }
 
-/// Returns the subjects of a CA and of an unrelated trusted certificate whose client identities that CA could also issue.
+/// Finds a CA that could issue the client identities of another, unrelated trusted certificate. Returns the subjects of both.
 ///
 /// Name constraints do not prevent this, because a client's name can be any subject, and constraints on subjects are not
 /// supported.
@@ -68,7 +68,7 @@ pub fn overlapping_issuer(certificates: &[CertificateDer<'_>], now: UnixTime) ->
     Some([issuer.display_name(), other.display_name()])
 }
 
-/// Whether nothing suggests that the certificate was meant to issue others.
+/// Returns whether the certificate shows no sign of being a CA.
 fn is_end_entity(certificate: &CertFields) -> bool {
     let extensions = &certificate.extensions;
     let is_ca = extensions.is_ca.unwrap_or(extensions.san_types.is_none());

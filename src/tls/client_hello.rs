@@ -101,7 +101,10 @@ mod tests {
     fn hello(name: Option<&str>, record_bytes: usize) -> Vec<u8> {
         let extensions = name.map(|name| {
             let list = vector(2, &[&[HOST_NAME_TYPE], &*vector(2, name.as_bytes())].concat());
-            vector(2, &[&[0, 35, 0, 0], &SNI_EXTENSION[..], &vector(2, &list)].concat())
+            vector(
+                2,
+                &[&[0, 35, 0, 0], &SNI_EXTENSION[..], &vector(2, &list)].concat(),
+            )
         });
         let body = [
             &[3, 1][..],

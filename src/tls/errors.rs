@@ -6,7 +6,7 @@ use rustls::{AlertDescription, CertificateError, Error};
 
 pub(crate) const SUPPORTED_KEYS: &str = "RSA with 2048, 3072 or 4096 bits, ECDSA P-256 or P-384, or Ed25519";
 
-/// Creates a certificate error whose `text` [`explain`] returns unchanged.
+/// Creates a certificate error with the message `text`. [`explain`] returns that message unchanged.
 pub(crate) fn certificate_error(text: String) -> Error {
     let error: Box<dyn std::error::Error + Send + Sync> = text.into();
     CertificateError::Other(rustls::OtherError(error.into())).into()

@@ -12,7 +12,7 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 
 use crate::constraints::{Purpose, check_chain};
-use crate::errors::{from_webpki, certificate_error};
+use crate::errors::{certificate_error, from_webpki};
 use crate::x509_fields::CertFields;
 use crate::{direct_trust, provider};
 
@@ -42,7 +42,7 @@ pub(crate) struct Anchors {
 #[derive(Debug)]
 pub(crate) struct Anchor {
     pub(crate) fields: CertFields,
-    /// The encoded certificate; `None` for a system CA, which no peer may present, and of which each upstream has its own copy.
+    /// The encoded certificate. `None` for a system CA: no peer may present one, and each upstream would store its own copy.
     pub(crate) der: Option<CertificateDer<'static>>,
 }
 

@@ -70,7 +70,7 @@ impl ClientVerifier {
     }
 }
 
-/// The methods that both verifier traits have: the proof that the peer has the private key.
+/// Implements the handshake signature methods of both verifier traits. They check that the peer has the private key.
 macro_rules! handshake_signatures {
     () => {
         fn verify_tls12_signature(

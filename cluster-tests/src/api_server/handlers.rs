@@ -134,7 +134,10 @@ impl Server {
                 store.record_fault(&call.plural);
                 return code(StatusCode::GONE);
             }
-            Some(token) => store.list_pages.remove(token).expect("each page is asked for once"),
+            Some(token) => store
+                .list_pages
+                .remove(token)
+                .expect("each page is asked for once"),
             None => {
                 let objects = store.objects.iter();
                 let objects = objects.filter(|((plural, _), object)| {

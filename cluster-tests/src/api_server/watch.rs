@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::api_server::Server;
-use crate::api_server::responses::{is_selected, event_line, object_or_metadata};
+use crate::api_server::responses::{event_line, is_selected, object_or_metadata};
 use crate::api_server::store::{ApiCall, Fault};
 
 /// The idle time after which a watch sends a bookmark.

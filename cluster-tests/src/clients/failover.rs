@@ -77,7 +77,10 @@ impl FailoverClient {
         replicated: &watch::Sender<u64>,
     ) {
         let denials = |caller: &Self| {
-            let denied = caller.response_counts.iter().filter(|((_, admitted), _)| !admitted);
+            let denied = caller
+                .response_counts
+                .iter()
+                .filter(|((_, admitted), _)| !admitted);
             denied.filter(|(_, count)| **count >= 3).count()
         };
         while denials(self) < denying_nodes {

@@ -14,7 +14,10 @@ pub const BAN_RULE: &str =
 /// Returns a configuration with a route and a per-client rule for each pair of a name and extra YAML fields.
 #[must_use]
 pub fn configuration(rules: &[(&str, &str)]) -> String {
-    let (routes, rules): (String, String) = rules.iter().map(|(name, keys)| route_and_rule_yaml(name, keys)).unzip();
+    let (routes, rules): (String, String) = rules
+        .iter()
+        .map(|(name, keys)| route_and_rule_yaml(name, keys))
+        .unzip();
     format!("routes:\n{routes}rules:\n{rules}")
 }
 

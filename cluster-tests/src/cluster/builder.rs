@@ -154,7 +154,10 @@ impl ClusterBuilder {
     #[must_use]
     pub fn disk_bytes(self, bytes: usize) -> Self {
         let disks = Some(bytes);
-        Self { disk_bytes: disks, ..self }
+        Self {
+            disk_bytes: disks,
+            ..self
+        }
     }
 
     /// Sets the environment variables of the node at `index`.

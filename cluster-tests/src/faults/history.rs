@@ -52,7 +52,14 @@ impl History {
         let window = rule.window_start(admission.sent_ms);
         if window == rule.window_start(admission.arrived_ms) {
             let client = client.to_owned();
-            self.record(WindowKey { rule, client, start_ms: window }, admission);
+            self.record(
+                WindowKey {
+                    rule,
+                    client,
+                    start_ms: window,
+                },
+                admission,
+            );
         } else {
             self.unknown_window_hits += 1;
         }

@@ -65,7 +65,11 @@ impl FaultInjector {
 
     /// Injects `fault`.
     pub async fn begin(&mut self, fault: Fault, cluster: &mut Cluster, load: &LoadGenerator) {
-        let Fault { kind, node, magnitude: amount } = fault;
+        let Fault {
+            kind,
+            node,
+            magnitude: amount,
+        } = fault;
         match kind {
             FaultKind::Partition => {
                 let island: Vec<_> = cluster.nodes[..=node].iter().map(Node::gossip).collect();
@@ -95,7 +99,11 @@ impl FaultInjector {
 
     /// Removes `fault`, and records whether it took effect.
     pub async fn end(&mut self, fault: Fault, cluster: &mut Cluster, load: &LoadGenerator) {
-        let Fault { kind, node, magnitude: amount } = fault;
+        let Fault {
+            kind,
+            node,
+            magnitude: amount,
+        } = fault;
         match kind {
             FaultKind::Partition => cluster.proxy().partition(&[]),
             FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
@@ -186,9 +194,9 @@ impl FileExhaustion {
     }
 }
 
-/// Returns whether a peer measures the clock of `node` as about `ahead` milliseconds ahead, or `node` measures the opposite
-/// offset for a peer. Peers detect a slow clock only after the measurement interval, which outlasts a fault, but the slow node
-/// sees their clocks as ahead immediately.
+/// Returns whether the cluster has measured a clock offset of about `ahead` milliseconds for `node`, on a peer or on `node`
+/// itself. Peers detect a slow clock only after the measurement interval, which outlasts a fault, but the slow node sees their
+/// clocks as ahead immediately.
 async fn is_skew_detected(ahead: i64, node: usize, cluster: &Cluster) -> bool {
     let id = cluster.nodes[node].id();
     for observer in &cluster.nodes {

@@ -62,7 +62,10 @@ impl RoundClients {
                 tasks.spawn(send_requests(node, route, identity(route, number), rng));
             }
         }
-        let during_fault = round.faults.first().map_or(0, |one| one.start_ms.midpoint(one.end_ms));
+        let during_fault = round
+            .faults
+            .first()
+            .map_or(0, |one| one.start_ms.midpoint(one.end_ms));
         let mut ban_task = JoinSet::new();
         ban_task.spawn(async move {
             sleep(Duration::from_millis(during_fault)).await;
@@ -103,8 +106,10 @@ impl RoundClients {
         let client = identity("slots", self.round);
         let slots = match &self.held_slots {
             Ok(_) => {
-                eventually(async || probes::take_exact_slots(&nodes, "slots", &client, CONCURRENCY_SLOTS - HELD_SLOTS).await)
-                    .await
+                eventually(async || {
+                    probes::take_exact_slots(&nodes, "slots", &client, CONCURRENCY_SLOTS - HELD_SLOTS).await
+                })
+                .await
             }
             Err(why) => Err(why.clone()),
         };

@@ -157,7 +157,9 @@ impl LoadGenerator {
 
 impl Target {
     fn idle_connections(&self) -> MutexGuard<'_, Vec<SendRequest<Empty<Bytes>>>> {
-        self.idle_connections.lock().expect("no holder of this lock panics")
+        self.idle_connections
+            .lock()
+            .expect("no holder of this lock panics")
     }
 }
 
@@ -183,10 +185,11 @@ impl Shared {
             // A request that a node forwarded before it died may still be in transit to the upstream.
             sleep(PROBE_INTERVAL).await;
         }
-        let admission = self
-            .arrivals
-            .take(number)
-            .map(|arrived| Admission { arrived_ms: arrived, sent_ms: sent, node });
+        let admission = self.arrivals.take(number).map(|arrived| Admission {
+            arrived_ms: arrived,
+            sent_ms: sent,
+            node,
+        });
         let mut history = self.history();
         let window = response.as_ref().and_then(HttpResponse::window);
         let status = response.as_ref().map(|response| response.status);
@@ -199,7 +202,14 @@ impl Shared {
                     .push(format!("{what}; the upstream: {admission:?}"));
             }
             (_, Some(admission), Some(window)) => {
-                history.record(WindowKey { rule, client, start_ms: window }, admission);
+                history.record(
+                    WindowKey {
+                        rule,
+                        client,
+                        start_ms: window,
+                    },
+                    admission,
+                );
             }
             (_, Some(admission), None) => history.record_unanswered(rule, &client, admission),
             (_, None, _) => history.failed += 1,

@@ -172,7 +172,9 @@ impl WindowHistory<'_> {
             return 0;
         };
         let beyond = self.admissions[limit..].iter();
-        count(beyond.take_while(|one| one.arrived_ms <= last.arrived_ms + self.propagation_ms(last.arrived_ms)))
+        count(
+            beyond.take_while(|one| one.arrived_ms <= last.arrived_ms + self.propagation_ms(last.arrived_ms)),
+        )
     }
 
     /// Returns the hits that a node admitted so shortly before it was killed or paused that its peers may lack them.

@@ -151,7 +151,11 @@ impl FaultPlan {
             FaultKind::Partition => rng.random_range(0..self.nodes - 1),
             _ => node,
         };
-        Fault { kind, node, magnitude: amount }
+        Fault {
+            kind,
+            node,
+            magnitude: amount,
+        }
     }
 }
 
@@ -199,7 +203,11 @@ pub(super) fn node_letter(index: usize) -> char {
 
 impl fmt::Display for TimedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Fault { kind, node, magnitude: amount } = self.fault;
+        let Fault {
+            kind,
+            node,
+            magnitude: amount,
+        } = self.fault;
         let (node, name) = (node_letter(node), kind.name());
         write!(f, "{}..{} {name} {node} {amount}", self.start_ms, self.end_ms)
     }

@@ -220,7 +220,11 @@ impl FaultRun {
         let result = check_window(key, admissions, &self.fault_spans, &self.stalls);
         self.report.record_window(key.rule, &result);
         let limit = key.rule.limit();
-        let WindowKey { rule, client, start_ms: window } = key;
+        let WindowKey {
+            rule,
+            client,
+            start_ms: window,
+        } = key;
         if !result.is_valid() {
             let (admitted, promised) = (result.admitted, result.allowed_hits);
             let (name, by_node) = (rule.name(), node_summary(admissions));

@@ -218,7 +218,7 @@ impl GossipProxy {
         recording.map_or_else(Vec::new, |recording| recording.datagrams)
     }
 
-    /// Resends each of `take_recorded` from its original sender to its original recipient. A node cannot receive several
+    /// Resends each datagram in `recorded` from its original sender to its original recipient. A node cannot receive several
     /// hundred at once.
     pub async fn resend(&self, recorded: &[RecordedDatagram]) {
         for RecordedDatagram { from, to, datagram } in recorded {

@@ -15,7 +15,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::disk::Disk;
 use super::namespace::Namespace;
-use crate::prerequisite::{TOOL_PATH, Prerequisite};
+use crate::prerequisite::{Prerequisite, TOOL_PATH};
 
 const BRIDGE_NAME: &str = "bridge0";
 /// The IPv6 address of the bridge, the counterpart of [`Network::BRIDGE_IPV4`].
@@ -66,7 +66,13 @@ impl Network {
         enter_namespace(&File::open(hub.path("net")).expect("the holder runs"));
         ip(&["link", "set", "lo", "up"]);
         ip(&["link", "add", BRIDGE_NAME, "type", "bridge"]);
-        ip(&["address", "add", &format!("{}/24", Self::BRIDGE_IPV4), "dev", BRIDGE_NAME]);
+        ip(&[
+            "address",
+            "add",
+            &format!("{}/24", Self::BRIDGE_IPV4),
+            "dev",
+            BRIDGE_NAME,
+        ]);
         ip(&["link", "set", BRIDGE_NAME, "up"]);
         Self {
             hosts: (0..hosts).map(Host::create).collect(),

@@ -30,7 +30,10 @@ impl Process {
     /// Returns the CPU time of its running threads.
     #[must_use]
     pub fn cpu_time(self) -> Duration {
-        let threads = fs::read_dir(self.proc_path("task")).into_iter().flatten().flatten();
+        let threads = fs::read_dir(self.proc_path("task"))
+            .into_iter()
+            .flatten()
+            .flatten();
         let nanos = threads.filter_map(|thread| {
             let stats = fs::read_to_string(thread.path().join("schedstat")).ok()?;
             stats.split(' ').next()?.parse::<u64>().ok()

@@ -13,8 +13,8 @@ use weir_core::replica::NodeId;
 
 use super::auth::TokenDigest;
 use super::request::{
-    EndpointCall, ROWS_MAX, read_body, read_limits_change, read_client, read_client_query, read_limit_query, read_json,
-    read_mode, read_ranking_query,
+    EndpointCall, ROWS_MAX, read_body, read_client, read_client_query, read_json, read_limit_query,
+    read_limits_change, read_mode, read_ranking_query,
 };
 use super::response::{AdminResponse, ApiError, ApiResult, error_response, json, ok, respond};
 use crate::audit;

@@ -35,9 +35,17 @@ pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
         Immediate(|api| api.readiness(api.node.serves())),
     ),
     ("/metrics", READ_METHODS, Immediate(Api::metrics)),
-    ("/v1/status", READ_METHODS, Immediate(|api| ok(&api.node.status()))),
+    (
+        "/v1/status",
+        READ_METHODS,
+        Immediate(|api| ok(&api.node.status())),
+    ),
     ("/v1/peers", READ_METHODS, Immediate(|api| ok(&api.node.peers()))),
-    ("/v1/limits", READ_METHODS, Async(|api, call| Box::pin(api.limits(call)))),
+    (
+        "/v1/limits",
+        READ_METHODS,
+        Async(|api, call| Box::pin(api.limits(call))),
+    ),
     (
         RULE_PATH,
         "GET, HEAD, PUT, PATCH, DELETE",
@@ -45,7 +53,11 @@ pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
     ),
     (RESET_PATH, "POST", Async(|api, call| Box::pin(api.reset(call)))),
     (UNBAN_PATH, "POST", Async(|api, call| Box::pin(api.unban(call)))),
-    (BAN_PATH, "POST", Async(|api, call| Box::pin(api.change_client(call)))),
+    (
+        BAN_PATH,
+        "POST",
+        Async(|api, call| Box::pin(api.change_client(call))),
+    ),
     (
         CLIENT_PATH,
         "PUT, PATCH, DELETE",
@@ -56,16 +68,32 @@ pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
         READ_METHODS,
         Async(|api, call| Box::pin(api.overrides(call))),
     ),
-    ("/v1/usage", READ_METHODS, Async(|api, call| Box::pin(api.usage(call)))),
+    (
+        "/v1/usage",
+        READ_METHODS,
+        Async(|api, call| Box::pin(api.usage(call))),
+    ),
     ("/v1/units", READ_METHODS, Immediate(Api::money_rules)),
-    ("/v1/traffic", READ_METHODS, Async(|api, _| Box::pin(api.traffic()))),
-    ("/v1/bans", READ_METHODS, Async(|api, call| Box::pin(api.bans(call)))),
+    (
+        "/v1/traffic",
+        READ_METHODS,
+        Async(|api, _| Box::pin(api.traffic())),
+    ),
+    (
+        "/v1/bans",
+        READ_METHODS,
+        Async(|api, call| Box::pin(api.bans(call))),
+    ),
     (
         PREVIEW_PATH,
         "PUT, PATCH",
         Async(|api, call| Box::pin(api.preview(call))),
     ),
-    ("/v1/clients", READ_METHODS, Async(|api, call| Box::pin(api.client_report(call)))),
+    (
+        "/v1/clients",
+        READ_METHODS,
+        Async(|api, call| Box::pin(api.client_report(call))),
+    ),
     ("/v1/config", READ_METHODS, Async(|api, _| Box::pin(api.config()))),
     ("/v1/audit", READ_METHODS, Immediate(Api::audit)),
     (
@@ -111,8 +139,8 @@ impl Api {
         request.extensions_mut().insert(caller);
         let response = self.handle(request).await;
         // Changes for one client log their own line.
-        let is_quiet =
-            parse_rule_path(uri.path()).is_some_and(|(path, _)| [PREVIEW_PATH, BAN_PATH, CLIENT_PATH].contains(&path));
+        let is_quiet = parse_rule_path(uri.path())
+            .is_some_and(|(path, _)| [PREVIEW_PATH, BAN_PATH, CLIENT_PATH].contains(&path));
         if !method.is_safe() && !is_quiet && response.status().is_success() {
             weir_telemetry::log::info!(%caller, %method, path = uri.path(), "change made through the admin API");
         }

@@ -142,7 +142,12 @@ async fn add_peer_loads(node: &dyn Node, survey: &mut Survey, candidate_keys: &[
         let family = rule.and_then(|rule| families.get(&*rule.name));
         let members = family.iter().flat_map(|it| &it.members);
         for (index, _) in members.filter(|(_, rule)| !rule.has_only_windows()) {
-            keys.extend(it.derived.iter().chain(&it.matched_or_shared).map(|key| (*index, *key)));
+            keys.extend(
+                it.derived
+                    .iter()
+                    .chain(&it.matched_or_shared)
+                    .map(|key| (*index, *key)),
+            );
         }
     }
     if !keys.is_empty() {

@@ -1,4 +1,4 @@
-//! The usage of token buckets, concurrency limits, queues and bans, in the form of a window's counter.
+//! Reports the usage of token buckets, concurrency limits, queues and bans as a used amount and a limit, like that of a window.
 
 use std::collections::BTreeMap;
 
@@ -119,7 +119,11 @@ impl Occupancy {
             limit: Some(self.limit),
             own: self.used_locally,
             // A bucket does not record which node took its tokens.
-            peers: if is_bucket { 0 } else { self.used - self.used_locally },
+            peers: if is_bucket {
+                0
+            } else {
+                self.used - self.used_locally
+            },
             total: self.used,
             remaining: Some(self.remaining()),
             rights: None,

@@ -68,7 +68,8 @@ impl Survey {
                 continue;
             };
             self.responders.push(replica.node.to_string());
-            self.matching_keys.extend(reply.matching_keys.into_iter().map(KeyHash));
+            self.matching_keys
+                .extend(reply.matching_keys.into_iter().map(KeyHash));
             self.names
                 .extend(reply.names.into_iter().map(|(key, name)| (KeyHash(key), name)));
             for it in reply.denials {
@@ -111,7 +112,7 @@ impl Survey {
         }
     }
 
-    /// Returns the denials of `key` by the limit whose state has `window`.
+    /// Returns how often `key` was denied by the limit that `window` identifies, under the rule at `index`.
     pub(crate) fn denials(&self, index: usize, key: KeyHash, window: Window) -> Denials {
         let denials = self.denials.get(&(index, key, normalize_window(window)));
         denials.copied().unwrap_or_default()
@@ -128,7 +129,9 @@ impl Survey {
     }
 
     fn denials_mut(&mut self, index: usize, key: KeyHash, window: Window) -> &mut Denials {
-        self.denials.entry((index, key, normalize_window(window))).or_default()
+        self.denials
+            .entry((index, key, normalize_window(window)))
+            .or_default()
     }
 
     /// Returns the name of `key` from this node, the configuration or a peer, once [`Survey::find_names`] has run.
@@ -163,7 +166,7 @@ pub(crate) async fn configured_names(
     names.await.ok().flatten().unwrap_or_default()
 }
 
-/// Returns the question that requests the names and loads of `keys` from peers.
+/// Returns the query that requests the names and loads of `keys` from peers.
 pub(crate) fn keys_query(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> SurveyQuery {
     let rules = limiter.rules();
     let keys = keys

@@ -196,7 +196,8 @@ fn top_windows(
                 .iter()
                 .find(|state| state.is_window() && state.period == period)?;
             (view.rule, view.by) = (Some(rule.name.clone()), Some(rule.count_by.to_string()));
-            (view.key, view.period, view.resets) = (key.to_string(), Some(period.to_string()), owner.reset_count);
+            (view.key, view.period, view.resets) =
+                (key.to_string(), Some(period.to_string()), owner.reset_count);
             (view.limit, view.remaining) = (Some(state.limit), Some(state.remaining));
         }
         Some(RankedEntry {

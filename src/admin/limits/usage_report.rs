@@ -86,8 +86,12 @@ impl UsageQuery {
                 ("client", "") => return Err("`client` must not be empty".to_owned()),
                 ("client", client) => it.scope.client = Some(client.to_owned()),
                 ("limit", rows) => {
-                    let rows = rows.parse().ok().filter(|rows| (1..=PAGE_ROWS_MAX).contains(rows));
-                    it.page_rows = rows.ok_or_else(|| format!("`limit` must be between 1 and {PAGE_ROWS_MAX}"))?;
+                    let rows = rows
+                        .parse()
+                        .ok()
+                        .filter(|rows| (1..=PAGE_ROWS_MAX).contains(rows));
+                    it.page_rows =
+                        rows.ok_or_else(|| format!("`limit` must be between 1 and {PAGE_ROWS_MAX}"))?;
                 }
                 ("cursor", cursor) => {
                     let parts = cursor.split_once('.');
@@ -131,8 +135,11 @@ impl ReportCache {
         scanner: &TableScanner,
         query: &str,
     ) -> Result<UsagePage, AdminError> {
-        let UsageQuery { scope, after_key: after, page_rows: rows } =
-            UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
+        let UsageQuery {
+            scope,
+            after_key: after,
+            page_rows: rows,
+        } = UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
         let cached = lock(&self.0).iter().find(|scan| scan.scope == scope).cloned();
         let scan = match cached.filter(|_| after.is_some()) {
             Some(scan) => scan,

@@ -59,7 +59,14 @@ pub(crate) async fn read(
         let mut source_rows = RuleFamily::find(&rules, &rule)
             .map_or_else(|_| Vec::new(), |it| source_rows(limiter, &rules, &it, window));
         source_rows.retain(|part| is_wanted(limiter, part.meter_key.key));
-        source_rows.sort_unstable_by_key(|part| (part.meter_key.key, part.period, part.meter_key.rule, !part.is_meter));
+        source_rows.sort_unstable_by_key(|part| {
+            (
+                part.meter_key.key,
+                part.period,
+                part.meter_key.rule,
+                !part.is_meter,
+            )
+        });
         (source_rows, rules, rule)
     });
     let (mut source_rows, rules, rule) = scanned.await;
@@ -69,13 +76,15 @@ pub(crate) async fn read(
         let (some, later) = rest.split_at_mut(end);
         let mut counts = Vec::new();
         for source_rows in some.chunks(BATCH_ROWS_MAX) {
-            let mut found = node.row_counts(source_rows.iter().map(|part| part.row).collect()).await;
+            let mut found = node
+                .row_counts(source_rows.iter().map(|part| part.row).collect())
+                .await;
             found.resize(source_rows.len(), Vec::new());
             counts.append(&mut found);
         }
         let mut counts = counts.into_iter();
-        for group in
-            some.chunk_by_mut(|one, next| (one.meter_key.key, one.period) == (next.meter_key.key, next.period))
+        for group in some
+            .chunk_by_mut(|one, next| (one.meter_key.key, one.period) == (next.meter_key.key, next.period))
         {
             deduplicate_hits(group, &mut counts);
         }
@@ -146,8 +155,8 @@ fn source_rows(
     source_rows
 }
 
-/// Reduces the hits of the `parts` of one client and period, so that each hit counts in only one. Takes their per-replica
-/// counts from `counts`.
+/// Adjusts the hits of `parts`, the rows of one client and period, so that no hit is counted twice. `counts` yields their
+/// per-replica counts.
 fn deduplicate_hits(source_rows: &mut [SourceRow], counts: &mut impl Iterator<Item = RowCounts>) {
     let mut by_replica = BTreeMap::<_, [Vec<(usize, u64)>; 2]>::new();
     for (at, (part, counts)) in source_rows.iter_mut().zip(counts).enumerate() {

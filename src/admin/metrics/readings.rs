@@ -19,7 +19,7 @@ pub struct Metrics {
     pub requests_refused: Vec<(&'static str, u64)>,
     /// Requests to the rate limit service, by API and outcome.
     pub service_requests: Vec<(&'static str, &'static str, u64)>,
-    /// Descriptors in shadow mode that were over their limit.
+    /// The number of rate limit service descriptors in shadow mode that exceeded their limit.
     pub service_shadow_denied: u64,
     /// The number of open connections to the rate limit service.
     pub service_connections: u64,

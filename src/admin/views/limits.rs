@@ -258,7 +258,7 @@ pub struct WindowAuditView {
     pub admitted: u64,
     /// The hits admitted above the limits, which a single exact counter would have denied.
     pub excess: u64,
-    /// The hits that the worst key was admitted above the limit, as a fraction of the limit.
+    /// The highest excess of any key over the limit, as a fraction of the limit.
     pub excess_ratio: f64,
 }
 

@@ -96,7 +96,7 @@ impl fmt::Display for JwksUrl {
     }
 }
 
-/// How an issuer's keys are fetched. The default is a plain JWKS request that trusts the system CAs.
+/// The options for fetching an issuer's keys. The default is a plain JWKS request that trusts the system CAs.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct FetchOptions {
     /// Set if the URL is a discovery document, which must name this issuer.
@@ -191,7 +191,7 @@ impl JwksCache {
         &self.url
     }
 
-    /// How the URL is fetched.
+    /// Returns the options for fetching the URL.
     #[must_use]
     pub fn options(&self) -> &FetchOptions {
         &self.options

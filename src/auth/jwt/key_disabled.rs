@@ -9,7 +9,7 @@ pub struct TokenKey {
     is_secret: bool,
 }
 
-/// Every text is accepted.
+/// The error type for an invalid key. It cannot occur, because this build does not parse keys.
 pub type NoKey = std::convert::Infallible;
 
 pub(crate) struct Signed<'t> {
@@ -18,7 +18,7 @@ pub(crate) struct Signed<'t> {
 }
 
 impl TokenKey {
-    /// Keeps a shared secret.
+    /// Stores `text` as a shared secret, without validating it.
     pub fn of_secret(text: &str) -> Result<Self, NoKey> {
         Ok(Self {
             text: text.to_owned(),
@@ -26,7 +26,7 @@ impl TokenKey {
         })
     }
 
-    /// Keeps a public key.
+    /// Stores `text` as a public key, without parsing it.
     pub fn of_pem(text: &str) -> Result<Self, NoKey> {
         Ok(Self {
             text: text.to_owned(),

@@ -7,7 +7,7 @@ use http::header::{AUTHORIZATION, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_rules::FormEncoded;
 
-use crate::credential_source::{strip_scheme, single_header};
+use crate::credential_source::{single_header, strip_scheme};
 
 /// A location in a request that can carry a JWT.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

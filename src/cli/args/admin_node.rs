@@ -53,8 +53,8 @@ impl AdminNode {
         AdminClient::new(self.address(), self.bearer_token()?.as_deref())
     }
 
-    /// Returns the admin address. The default is replaced by the address of a local `weir ratelimit` in that service's
-    /// container, where port 8001 may be Envoy's, and wherever no gateway listens.
+    /// Returns the admin address. If it is the default and no gateway listens there, returns the address of a local `weir
+    /// ratelimit` instead. It also does so in that service's container, where port 8001 may be Envoy's.
     pub(crate) fn address(&self) -> &str {
         let is_bound = |address: &str| {
             let probed = address.parse().map(weir_io::sockets::probe);
@@ -63,7 +63,8 @@ impl AdminNode {
         let is_service = self.admin == DEFAULT_ADMIN_ADDRESS
             && !is_variable_set("WEIR_ADMIN")
             && is_bound(ratelimit::ADMIN_ADDRESS)
-            && (crate::ratelimit_detection::has_ratelimit_env(is_variable_set) || !is_bound(DEFAULT_ADMIN_ADDRESS));
+            && (crate::ratelimit_detection::has_ratelimit_env(is_variable_set)
+                || !is_bound(DEFAULT_ADMIN_ADDRESS));
         if is_service {
             ratelimit::ADMIN_ADDRESS
         } else {

@@ -4,7 +4,7 @@ use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
 
 use super::RunArgs;
 
-/// The flags of `weir run` that have no meaning here.
+/// The flags of `weir run` that `weir ratelimit` does not accept.
 pub(crate) const UNSUPPORTED_FLAGS: [&str; 22] = [
     "config",
     "kong",

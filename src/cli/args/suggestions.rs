@@ -9,7 +9,7 @@ use weir_core::text::sanitize;
 use super::Cli;
 
 impl Cli {
-    /// Parses the command line `words`, which starts with the program name.
+    /// Parses the command line `args`, which starts with the program name.
     ///
     /// # Errors
     /// Any clap error, including requests for help or the version.

@@ -8,7 +8,7 @@ use weir_ratelimit_service::standalone::{Environment, Standalone};
 
 use super::run::exit_code;
 use crate::args::RatelimitArgs;
-use crate::log::{start_log, print_startup_error};
+use crate::log::{print_startup_error, start_log};
 
 /// Runs the service until a signal stops it.
 pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {

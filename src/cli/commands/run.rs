@@ -12,7 +12,7 @@ use crate::args::RunArgs;
 use crate::config::host_checks::HostCheck;
 use crate::config::kong::list_config_files as kong_files;
 use crate::config::{LoadedConfig, UnknownVariables};
-use crate::log::{start_log, print_startup_error};
+use crate::log::{print_startup_error, start_log};
 
 /// The exit code that shells use for a program ended by SIGINT (128 + 2).
 const EXIT_INTERRUPTED: u8 = 130;

@@ -41,7 +41,10 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
             }
             UsageFormat::Json => print_json(json_lines(rows, at == 0, at + 1 == pages)?)?,
             UsageFormat::Table if at == 0 => {
-                print(as_table(&usage, &RuleUnits::fetch(&mut args.node.client()?).await?))?;
+                print(as_table(
+                    &usage,
+                    &RuleUnits::fetch(&mut args.node.client()?).await?,
+                ))?;
             }
             UsageFormat::Table => {}
         }
@@ -76,7 +79,7 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns all pages as one.
+/// Fetches all pages of the usage report, and merges them into one.
 async fn fetch(args: &UsageArgs) -> anyhow::Result<UsagePage> {
     let mut node = args.node.client()?;
     let mut fetch_page = async |cursor: Option<String>| {

@@ -105,7 +105,7 @@ impl RunArgs {
         })
     }
 
-    /// The layer of the flags and their variables, in which misspelled variables are errors.
+    /// Returns the settings from flags and environment variables. Misspelled variable names are recorded as errors.
     pub(crate) fn checked_flag_layer(&self) -> Layer {
         let mut layer = self.layer();
         self.add_secret_files(&mut layer);
@@ -231,7 +231,11 @@ impl RatelimitArgs {
             }
         }
         let surroundings = host_info();
-        let workers = surroundings.processors.unwrap_or(1).min(DEFAULT_WORKERS_MAX).to_string();
+        let workers = surroundings
+            .processors
+            .unwrap_or(1)
+            .min(DEFAULT_WORKERS_MAX)
+            .to_string();
         let mut defaults = Layer::default();
         defaults.set_list(&["listen"], &Origin::Nowhere, &[]);
         for (path, value) in [

@@ -7,7 +7,7 @@ use weir_config::{Argument, Layer, Origin, arguments};
 use crate::args::RunArgs;
 use crate::environment::SECRET_SOURCES;
 
-/// Returns each secret setting with the variable that names its file, as Docker images do.
+/// Returns each secret setting with the name of its `_FILE` variable, following the convention of Docker images.
 pub(crate) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {
     let secrets = arguments().iter().filter(|argument| argument.is_secret);
     secrets.map(|argument| (argument, format!("{}_FILE", argument.variable)))
@@ -26,7 +26,11 @@ impl RunArgs {
             let is_setting = arguments().iter().any(|other| other.variable == file_variable);
             match (value.as_deref(), std::env::var(&file_variable).ok().as_deref()) {
                 (Some(""), None | Some("")) => {
-                    layer.warn(argument.origin(), EMPTY_SECRET_WARNING, "set a value, or unset it");
+                    layer.warn(
+                        argument.origin(),
+                        EMPTY_SECRET_WARNING,
+                        "set a value, or unset it",
+                    );
                 }
                 (None, Some("")) => layer.warn(origin, EMPTY_SECRET_WARNING, "set a path, or unset it"),
                 (_, None | Some("")) => {}

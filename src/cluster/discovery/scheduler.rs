@@ -101,8 +101,8 @@ pub(super) struct Scheduler {
 }
 
 impl Scheduler {
-    /// Creates the scheduler of a node with the address `local_addresses`, which discovers peers through `seeds` and the DNS
-    /// names `services`.
+    /// Creates the scheduler of a node with the address `own`, which discovers peers through `seeds` and the DNS names
+    /// `services`.
     pub(super) fn new(seeds: &[String], services: &[String], own: SocketAddr) -> Self {
         let source = |name: &String, is_service| {
             let address: Option<SocketAddr> = name.parse().ok();
@@ -158,7 +158,12 @@ impl Scheduler {
             name: String::new(),
             is_service: false,
             is_literal_address: true,
-            addresses: seeds.iter().copied().map(canonical_address).take(ADDRESSES_MAX).collect(),
+            addresses: seeds
+                .iter()
+                .copied()
+                .map(canonical_address)
+                .take(ADDRESSES_MAX)
+                .collect(),
             error: None,
             self_only_answers: 0,
             next_lookup: Some(now),

@@ -141,10 +141,14 @@ impl EscrowDriver {
         };
         let [roster, handoff] = &mut self.published_versions;
         if let Some(record) = self.escrow.roster_record() {
-            send(roster, record.version, attributes::ROSTER_KEY, &|| record.to_text());
+            send(roster, record.version, attributes::ROSTER_KEY, &|| {
+                record.to_text()
+            });
         }
         if let Some(record) = self.escrow.estate_record() {
-            send(handoff, record.version, attributes::HANDOFF_KEY, &|| record.to_text());
+            send(handoff, record.version, attributes::HANDOFF_KEY, &|| {
+                record.to_text()
+            });
         }
     }
 }

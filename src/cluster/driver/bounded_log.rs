@@ -1,4 +1,5 @@
-//! Logs each condition of the shares and members in bounded mode once, when it begins and when it ends.
+//! Logs when a node in bounded mode loses or regains its share of tokens, and when a roster member is stale. Each event is
+//! logged once.
 
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
@@ -60,7 +61,10 @@ impl ShareLog {
     /// is logged again only for a later window with a different reason.
     fn update_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
-        let logged = self.periods_without_share.iter().position(|it| it.period == period);
+        let logged = self
+            .periods_without_share
+            .iter()
+            .position(|it| it.period == period);
         if let Some(members) = status.divisor {
             self.periods_without_share.remove(logged?);
             return Some(ShareNotice::ShareRestored { period, members });

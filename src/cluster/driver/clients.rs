@@ -136,7 +136,7 @@ impl ClientDriver {
         }
     }
 
-    /// Accepts the answers to barriers whose versions `replication` now holds.
+    /// Completes each pending barrier reply once `replication` has received the log versions that the peer listed in it.
     pub(crate) fn check_barriers(&mut self, replication: &Replication) {
         let is_held = |it: &DigestEntry| replication.held(&it.log) >= it.confirmed;
         for survey in self.surveys.values_mut() {

@@ -84,7 +84,9 @@ impl Readiness {
         if self.is_missing_from_dns {
             longest
         } else {
-            self.missing_from_dns_at.min(longest).saturating_add(self.join_grace)
+            self.missing_from_dns_at
+                .min(longest)
+                .saturating_add(self.join_grace)
         }
     }
 }

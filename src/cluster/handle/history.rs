@@ -15,7 +15,7 @@ use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
 
-/// The kinds of capacity loss that can make a usage report undercount.
+/// The counter table and replication overflows that can make a usage report undercount.
 const UNDERCOUNT_CAUSES: [CapacityLoss; 5] = [
     CapacityLoss::CounterEvicted,
     CapacityLoss::CounterRejected,
@@ -26,7 +26,7 @@ const UNDERCOUNT_CAUSES: [CapacityLoss; 5] = [
 
 #[doc(hidden)]
 impl ClusterHandle {
-    /// Sets the IDs of the windows that this node reports from now on.
+    /// Sets the IDs of the rule windows for which this node produces usage reports from now on.
     pub fn set_meters(&self, meters: Vec<String>) {
         self.history().set_meters(meters, wall_clock());
     }
@@ -116,10 +116,13 @@ impl ClusterHandle {
         self.publish(attributes::HISTORY_KEY, text).await
     }
 
-    /// Records the capacity losses of this node, and the `members` that have disappeared.
+    /// Records in `history` the counts that this node dropped for lack of capacity, and the `members` that have disappeared.
     fn record_losses(&self, history: &mut History, members: &[Member], now: UnixMillis) {
         let (losses, status) = (self.limiter.counters().losses(), self.status());
-        history.record_losses(UNDERCOUNT_CAUSES.into_iter().map(|loss| losses.total(loss)).sum(), now);
+        history.record_losses(
+            UNDERCOUNT_CAUSES.into_iter().map(|loss| losses.total(loss)).sum(),
+            now,
+        );
         for member in members.iter().filter(|member| !member.live) {
             match member.attributes.presence {
                 Presence::Left => history.record_finished(&member.replica, now),

@@ -44,7 +44,8 @@ pub(super) type GossipResult = Result<(), Arc<str>>;
 /// A handle to the running gossip thread. Dropping the last handle stops the thread without notifying peers; use
 /// [`ClusterHandle::leave`] for a graceful shutdown.
 pub struct ClusterHandle {
-    /// Used read-only, for snapshots. Wrapped because the handle is unwind-safe in the released API.
+    /// The limiter, which is only read, for snapshots. Wrapped because the public API guarantees that the handle is
+    /// unwind-safe.
     pub(super) limiter: AssertUnwindSafe<Arc<Limiter>>,
     pub(super) snapshot_store: Option<Arc<SnapshotStore>>,
     pub(super) history: Mutex<History>,
@@ -320,7 +321,10 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn snapshot_problems(&self, now: UnixMillis) -> Vec<Problem> {
-        self.snapshot_store.iter().flat_map(|store| store.problems(now)).collect()
+        self.snapshot_store
+            .iter()
+            .flat_map(|store| store.problems(now))
+            .collect()
     }
 
     /// Returns one page of the long-window counts for a snapshot, starting at table slot `from`, and the slot of the next page.

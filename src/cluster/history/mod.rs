@@ -34,7 +34,8 @@ const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 pub(crate) struct History {
     /// The intervals whose counts have reached this node, sorted and disjoint. In memory, the last one has no end.
     covered: Vec<(UnixMillis, UnixMillis)>,
-    /// The reported windows of this node, each with the last time at which a gateway did not report it.
+    /// The rule windows that have usage reports on this node. Each maps to the last time at which some gateway had no report
+    /// for it.
     pub(crate) meters: BTreeMap<String, UnixMillis>,
     /// The processes that have disappeared, by replica ID.
     runs: BTreeMap<String, ProcessRun>,
@@ -45,7 +46,7 @@ pub(crate) struct History {
     /// The end of the history restored from disk. Cleared when `meters` is first set.
     #[serde(skip)]
     restored_until: Option<UnixMillis>,
-    /// The number of capacity losses of this process that `evicted_at` already reflects.
+    /// The number of times that this process dropped counts for lack of capacity, as far as `evicted_at` already reflects them.
     #[serde(skip)]
     losses: u64,
 }
@@ -133,7 +134,7 @@ impl History {
         }
     }
 
-    /// Records the total of this node's capacity losses.
+    /// Records the `total` number of times that this node has dropped counts for lack of capacity.
     pub(crate) fn record_losses(&mut self, total: u64, now: UnixMillis) {
         if std::mem::replace(&mut self.losses, total) < total {
             // Rounded up, because each change is gossiped.

@@ -152,7 +152,10 @@ fn a_full_table_marks_every_window_that_had_begun() {
 fn the_bounds_keep_the_text_short_and_never_clear_a_gap() {
     let (mut random, mut history) = (StdRng::seed_from_u64(1), History::new(minute(0)));
     let meters = (0..2 * REPORTED_WINDOWS_MAX).map(|at| format!("{at:016x}{at:016x}"));
-    history.set_meters([REPORTED_WINDOW.to_owned()].into_iter().chain(meters).collect(), minute(0));
+    history.set_meters(
+        [REPORTED_WINDOW.to_owned()].into_iter().chain(meters).collect(),
+        minute(0),
+    );
     history.record_unreachable(&replica("first", 1), minute(10), minute(11));
     for generation in 0..1_000 {
         let (replica, now) = (replica(&"n".repeat(64), u64::MAX - generation), minute(300));

@@ -61,7 +61,10 @@ pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
         (VERSION_KEY, Some(attributes.version.clone())),
         (CONFIG_DIGEST_KEY, Some(attributes.config_digest.clone())),
         (MODE_KEY, attributes.mode.map(|mode| mode.to_string())),
-        (ADMIN_ADDRESS_KEY, attributes.admin.map(|address| address.to_string())),
+        (
+            ADMIN_ADDRESS_KEY,
+            attributes.admin.map(|address| address.to_string()),
+        ),
         (LISTENERS_KEY, Some(listen_value(&attributes.listen))),
         (FRAME_VERSION_KEY, frame_version),
         (PRESENCE_KEY, Some(presence_value(attributes.presence))),

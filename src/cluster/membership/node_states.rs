@@ -39,7 +39,9 @@ pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)>
     let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
         let history = state.get(attributes::HISTORY_KEY);
         // Only gateways have an admin address, and they publish it after the history.
-        let is_listed = history.map_or(state.get(attributes::ADMIN_ADDRESS_KEY).is_some(), |text| !text.is_empty());
+        let is_listed = history.map_or(state.get(attributes::ADMIN_ADDRESS_KEY).is_some(), |text| {
+            !text.is_empty()
+        });
         is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
     });
     histories.collect()
@@ -81,7 +83,8 @@ fn read_member(
         address: id.gossip_advertise_addr,
         live,
         // Keys arrive in the order of publication, so a node whose version is known would have sent its sequencing key too.
-        is_unnumbered: state.get(attributes::VERSION_KEY).is_some() && state.get(attributes::HAS_SEQUENCE_NUMBERS_KEY).is_none(),
+        is_unnumbered: state.get(attributes::VERSION_KEY).is_some()
+            && state.get(attributes::HAS_SEQUENCE_NUMBERS_KEY).is_none(),
         attributes,
     })
 }

@@ -31,19 +31,31 @@ struct CachedRecord<T> {
 
 impl PeerRecords {
     /// Returns the roster record in `value`, or the previous record if `value` is malformed.
-    pub(crate) fn roster(&mut self, owner: &ReplicaId, value: VersionedValue<'_>) -> Option<Arc<RosterRecord>> {
+    pub(crate) fn roster(
+        &mut self,
+        owner: &ReplicaId,
+        value: VersionedValue<'_>,
+    ) -> Option<Arc<RosterRecord>> {
         let parse = |text: &str| RosterRecord::from_text(text).map_err(|error| error.to_string());
         get_or_parse(&mut self.rosters, owner, value, parse, &mut self.malformed_count)
     }
 
     /// Like [`PeerRecords::roster`], for handoff records.
-    pub(crate) fn handoff(&mut self, owner: &ReplicaId, value: VersionedValue<'_>) -> Option<Arc<HandoffRecord>> {
+    pub(crate) fn handoff(
+        &mut self,
+        owner: &ReplicaId,
+        value: VersionedValue<'_>,
+    ) -> Option<Arc<HandoffRecord>> {
         let parse = |text: &str| HandoffRecord::from_text(text).map_err(|error| error.to_string());
         get_or_parse(&mut self.handoffs, owner, value, parse, &mut self.malformed_count)
     }
 
     /// Like [`PeerRecords::roster`], for runtime limit overrides.
-    pub(crate) fn limits(&mut self, owner: &ReplicaId, value: VersionedValue<'_>) -> Option<Arc<LimitChanges>> {
+    pub(crate) fn limits(
+        &mut self,
+        owner: &ReplicaId,
+        value: VersionedValue<'_>,
+    ) -> Option<Arc<LimitChanges>> {
         let parse = LimitChanges::from_text;
         get_or_parse(&mut self.limits, owner, value, parse, &mut self.malformed_count)
     }

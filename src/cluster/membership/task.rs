@@ -246,7 +246,11 @@ impl Membership {
                 |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
             let problems = live_values(chitchat, attributes::PROBLEMS_KEY, bounded);
             self.channels.problems.send_replace(problems);
-            let digests = live_values(chitchat, attributes::CREDENTIALS_KEY, attributes::read_credentials);
+            let digests = live_values(
+                chitchat,
+                attributes::CREDENTIALS_KEY,
+                attributes::read_credentials,
+            );
             self.channels.credential_digests.send_replace(digests);
             let current = live_values(chitchat, attributes::HAS_CLIENT_RECORDS_KEY, |_| Some(()));
             let all = live_values(chitchat, attributes::VERSION_KEY, |_| Some(())).into_keys();
@@ -349,8 +353,11 @@ impl Membership {
     /// Applies `mode` locally and republishes it, so that it outlives the node on which it was set.
     async fn apply_mode(&mut self, mode: ModeVersion) {
         let clock = self.clock;
-        self.announced_mode = self.announced_mode.adopt(mode, &self.limiter, || clock.now().wall);
-        self.publish(attributes::MODE_KEY, self.announced_mode.to_string()).await;
+        self.announced_mode = self
+            .announced_mode
+            .adopt(mode, &self.limiter, || clock.now().wall);
+        self.publish(attributes::MODE_KEY, self.announced_mode.to_string())
+            .await;
         self.channels.mode.send_replace(mode);
         drop(self.flusher.request());
     }
@@ -391,8 +398,11 @@ impl Membership {
     /// Announces the departure, waits up to `wait_max` for a receipt, and stops chitchat. Peers report a node as unreachable
     /// unless they learn that it has left. One peer is enough, because it informs the others.
     async fn depart(&mut self, wait_max: Duration) {
-        self.publish(attributes::PRESENCE_KEY, attributes::presence_value(Presence::Left))
-            .await;
+        self.publish(
+            attributes::PRESENCE_KEY,
+            attributes::presence_value(Presence::Left),
+        )
+        .await;
         self.receipts.start();
         let deadline = self.clock.monotonic().saturating_add(wait_max);
         while !self.channels.view.borrow().peers.is_empty() {
@@ -411,7 +421,7 @@ impl Membership {
         }
     }
 
-    /// Returns whether a peer that stays has this node's final state, or no peer stays.
+    /// Returns whether at least one remaining peer has received this node's final state. Also true if no peer remains.
     fn is_departure_known(&self) -> bool {
         let view = self.channels.view.borrow();
         // Behind NAT, a receipt can come from an address that no member advertises.

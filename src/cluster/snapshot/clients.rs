@@ -103,7 +103,9 @@ fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotEr
     if magic != *MAGIC {
         return Err(SnapshotError::Strange);
     }
-    while let Some((stream, records)) = format::read_length_prefixed(&mut file, BATCH_BYTES_MAX)?.split_first() {
+    while let Some((stream, records)) =
+        format::read_length_prefixed(&mut file, BATCH_BYTES_MAX)?.split_first()
+    {
         if !limiter.clients().restore(*stream, records, now) {
             return Err(SnapshotError::Malformed("failed to decode a record"));
         }

@@ -56,7 +56,11 @@ impl SnapshotFile {
     #[must_use]
     pub fn new(path: PathBuf, node: NodeId, identity_key: &[u8; 16]) -> Self {
         let key = format::checksum_key(identity_key);
-        Self { path, node, checksum_key: key }
+        Self {
+            path,
+            node,
+            checksum_key: key,
+        }
     }
 
     /// Returns the snapshot file that `config` specifies, if any.

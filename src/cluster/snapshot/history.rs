@@ -58,7 +58,8 @@ fn read(mut file: File) -> Result<(UnixMillis, History), SnapshotError> {
     file.read_exact(&mut magic)?;
     file.read_exact(&mut snapshot_at)?;
     // The bound is higher than in gossip, because a stored history also lists the live nodes.
-    let history = serde_json::from_slice(&format::read_length_prefixed(&mut file, 8 * HISTORY_BYTES_MAX)?).ok();
+    let history =
+        serde_json::from_slice(&format::read_length_prefixed(&mut file, 8 * HISTORY_BYTES_MAX)?).ok();
     let history = history
         .filter(|_| magic == *MAGIC)
         .ok_or(SnapshotError::Strange)?;

@@ -146,7 +146,10 @@ impl Transport {
     fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
         self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
-        self.count_sent(to, self.socket.get_ref().send_to(&datagram, self.mapped_address(to)));
+        self.count_sent(
+            to,
+            self.socket.get_ref().send_to(&datagram, self.mapped_address(to)),
+        );
     }
 
     async fn send(&self, to: SocketAddr, datagram: &[u8]) {
@@ -290,7 +293,9 @@ impl Receiver {
     /// Returns the next datagram, or `None` if none is waiting.
     pub(crate) fn receive(&mut self, now: Duration) -> Option<Received<'_>> {
         let counters = &self.transport.counters;
-        let rejected = self.replay_guard.tick(self.transport.sequence.last_sequence(), now);
+        let rejected = self
+            .replay_guard
+            .tick(self.transport.sequence.last_sequence(), now);
         counters.replayed.add(rejected.replayed);
         counters.unverified.add(rejected.unverified);
         if let Some(pending) = self.replay_guard.next_verified() {
@@ -332,7 +337,9 @@ impl Receiver {
                 decode(plaintext, from, &mut self.reassembly, counters, now)
             });
         };
-        let decision = self.replay_guard.check(stamp, from, plaintext, now, &mut self.rng);
+        let decision = self
+            .replay_guard
+            .check(stamp, from, plaintext, now, &mut self.rng);
         if let Some(handshake) = decision.reply {
             self.transport.send_handshake(from, handshake);
         }
@@ -381,7 +388,9 @@ fn decode_legacy<'a>(
     let is_unverified = match &received {
         Received::Frame(_) => !guard.has_legacy_peers,
         Received::Message(_, message) if guard.has_local_id(message) => false,
-        Received::Message(_, message) if !LegacyReplayGuard::may_have_changes(message) => return Received::Nothing,
+        Received::Message(_, message) if !LegacyReplayGuard::may_have_changes(message) => {
+            return Received::Nothing;
+        }
         Received::Message(..) => true,
         Received::Unverified(_) | Received::Nothing => false,
     };

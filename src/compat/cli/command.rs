@@ -1,4 +1,4 @@
-//! The released forms of `Cli` and `Command`.
+//! The `Cli` and `Command` types of the public API, kept for backward compatibility.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -77,7 +77,8 @@ pub enum Command {
     Man(ManArgs),
 }
 
-/// Implements the conversions of [`Command`], given the variants whose argument types have no released copy.
+/// Implements the conversions of [`Command`] to and from the internal enum. The listed variants have the same argument type in
+/// both.
 macro_rules! convert_commands {
     ($($(#[$condition:meta])? $variant:ident,)*) => {
         impl Command {

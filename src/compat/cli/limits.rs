@@ -49,7 +49,8 @@ impl Convert<Vec<WindowLimit>> for Vec<String> {
     }
 }
 
-/// Declares the released variants once, for the enum and both conversions. The field after `;` is newer.
+/// Declares the public `LimitsCommand` enum and its conversions to and from the internal enum. A field after `;` exists only in
+/// the internal enum.
 macro_rules! limits_command {
     ($($variant:ident $({ $($field:ident: $type:ty),* $(; $added:ident)? })?,)*) => {
         /// The subcommands of `weir limits` in Weir 0.3.0, except those for bans.

@@ -1,7 +1,7 @@
-//! The released command line types, and the commands that take them.
+//! The backward-compatible command line types of the public API, and the commands that take them.
 //!
-//! The internal types declare the flags and the help. A released type parses as its internal form and then converts, which fails
-//! for a newer command or flag.
+//! The internal types declare the flags and the help. A public type is parsed as its internal counterpart and then converted,
+//! which fails for a newer command or flag.
 
 /// Implements `FromArgMatches` and `Args` or `Subcommand` through the internal type. Requires `current` and `from_current`.
 macro_rules! parse_as {
@@ -59,7 +59,7 @@ pub(crate) mod command;
 pub(crate) mod limits;
 pub(crate) mod run;
 
-/// Returns the error for a command or flag that the released types cannot hold.
+/// Returns the error for a newer command or flag, which the backward-compatible types cannot represent.
 fn unsupported_error(name: &str) -> clap::Error {
     let message =
         format!("`{name}` is not available through `weir::cli::args`; call `weir::cli::main` instead\n");

@@ -166,8 +166,8 @@ impl ErrorCollector {
         self.errors.borrow_mut().push((error, at.path.clone()));
     }
 
-    /// Adds the errors that arose before parsing. One that has a key explains why that value is invalid, and replaces the
-    /// parser's errors about it. Each of the `warnings` about an invalid value is added as a hint.
+    /// Adds the errors that arose before parsing. If such an error names a setting, it replaces the parser's errors about that
+    /// setting. Each of the `warnings` about an invalid value is added as a hint.
     pub(crate) fn add_load_errors(&self, causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
         let mut errors = self.errors.borrow_mut();
         let with_key = |error: &&ConfigError| !error.key.is_empty();

@@ -1,4 +1,4 @@
-//! Remedies for the terms of other gateways.
+//! Suggests Weir's equivalents when a configuration uses the key names or algorithms of other gateways.
 
 /// Keys of Weir, each with the names that other products use.
 const KEY_SYNONYMS: [(&str, &[&str]); 11] = [

@@ -44,7 +44,7 @@ impl Layer {
         }
     }
 
-    /// Creates a layer from `root`, which must be a map.
+    /// Creates a set of unvalidated settings from the syntax tree `root`, which must be a map.
     pub(crate) fn from_root(root: Node) -> Self {
         Self {
             root,
@@ -90,7 +90,8 @@ impl Layer {
         let mut upstream = Node::map(origin.clone());
         upstream.insert_at(&["name"], Node::scalar(origin.clone(), "default"));
         upstream.insert_at(&["targets"], Node::scalars(&origin, targets));
-        self.root.insert_at(&["upstreams"], Node::list(origin, vec![upstream]));
+        self.root
+            .insert_at(&["upstreams"], Node::list(origin, vec![upstream]));
     }
 
     /// Adds an error about the value that `origin` sets.
@@ -98,13 +99,13 @@ impl Layer {
         self.errors.push(ConfigError::new(origin, problem, remedy));
     }
 
-    /// Adds a warning about what `origin` sets.
+    /// Adds a warning about the value from `origin`.
     #[doc(hidden)]
     pub fn warn(&mut self, origin: Origin, problem: &str, remedy: &str) {
         self.warnings.push(ConfigError::new(origin, problem, remedy));
     }
 
-    /// Returns whether the layer has no keys.
+    /// Returns whether this source contains no settings.
     #[doc(hidden)]
     #[must_use]
     pub fn is_empty(&self) -> bool {

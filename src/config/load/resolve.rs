@@ -1,4 +1,4 @@
-//! Reads a merged layer into a configuration, or returns all of its errors.
+//! Parses the merged settings of the file, environment and flags into a configuration, or returns all errors.
 
 use std::borrow::Borrow;
 
@@ -100,7 +100,7 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
 }
 
 impl Config {
-    /// Parses and validates the merged layers.
+    /// Parses and validates the merged settings of the file, environment and flags.
     ///
     /// # Errors
     /// Lists every unknown key, value out of range, unknown name and contradiction.

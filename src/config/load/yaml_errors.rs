@@ -15,7 +15,11 @@ pub(crate) fn explain(error: &ScanError, text: &str) -> (String, &'static str) {
         .split_last()
         .map_or(("", &[][..]), |(line, above)| (line, above));
     let problem = match safe_excerpt(&Line::new(line), above) {
-        Some(excerpt) => format!("invalid YAML: {} (in `{}`)", error.kind(), sanitize_for_message(&excerpt)),
+        Some(excerpt) => format!(
+            "invalid YAML: {} (in `{}`)",
+            error.kind(),
+            sanitize_for_message(&excerpt)
+        ),
         None => format!("invalid YAML: {}", error.kind()),
     };
     // The parser may notice a missing separator only on the next line.
@@ -120,9 +124,8 @@ fn safe_excerpt(line: &Line<'_>, above: &[&str]) -> Option<String> {
         Some(key) if is_public => Some(format!("{dash}{key}: {}", line.value)),
         Some(key) => Some(format!("{dash}{key}: …")),
         // Broken indentation can attribute an item to the wrong list, so only wildcard hosts are shown.
-        None => {
-            (line.is_list_item && is_public && line.value.starts_with("*.")).then(|| format!("- {}", line.value))
-        }
+        None => (line.is_list_item && is_public && line.value.starts_with("*."))
+            .then(|| format!("- {}", line.value)),
     }
 }
 

@@ -85,7 +85,11 @@ struct OpenCollection {
 impl OpenCollection {
     /// Returns the finished node, including its merged keys.
     fn close(self) -> Node {
-        let Self { mut node, merged_maps: merged, .. } = self;
+        let Self {
+            mut node,
+            merged_maps: merged,
+            ..
+        } = self;
         if let Value::Map(entries) = &mut node.value
             && !merged.is_empty()
         {

@@ -72,9 +72,9 @@ pub struct Config {
     pub kubernetes: KubernetesConfig,
     /// The isolation between Kubernetes namespaces.
     pub tenancy: TenancyConfig,
-    /// The routes and upstreams generated from Kubernetes objects that share rate limit counters.
+    /// The names under which rate limits count the routes and upstreams that are generated from Kubernetes objects.
     pub counter_names: CounterNames,
-    /// The settings of routes and consumers that their released types have no field for.
+    /// The newer settings of routes and consumers, which cannot be added to the public `RouteConfig` and `Consumer` structs.
     pub extensions: Extensions,
     /// The files that secrets were read from.
     pub secret_files: Vec<PathBuf>,

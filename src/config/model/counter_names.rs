@@ -26,7 +26,13 @@ impl CounterNames {
 
     /// Makes `by: upstream` count the requests of `upstream` under `key`. A rule for one upstream of `group` applies to all of them.
     pub fn add_upstream(&mut self, upstream: String, key: String, group: String) {
-        self.upstreams.insert(upstream, UpstreamNames { counter_key: key, rule_group: group });
+        self.upstreams.insert(
+            upstream,
+            UpstreamNames {
+                counter_key: key,
+                rule_group: group,
+            },
+        );
     }
 
     /// Returns the key of `route` for `by: route`.
@@ -38,7 +44,9 @@ impl CounterNames {
     /// Returns the key of `upstream` for `by: upstream`.
     #[must_use]
     pub fn upstream_key<'n>(&'n self, upstream: &'n str) -> &'n str {
-        self.upstreams.get(upstream).map_or(upstream, |names| &names.counter_key)
+        self.upstreams
+            .get(upstream)
+            .map_or(upstream, |names| &names.counter_key)
     }
 
     /// Returns the group of the upstreams that share their rules with `upstream`.

@@ -1,4 +1,4 @@
-//! The settings of routes and consumers that the released `RouteConfig` and `Consumer` have no field for.
+//! Newer settings of routes and consumers. Adding them to the public `RouteConfig` and `Consumer` structs would break the API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use weir_auth::KeyExpiries;
 use super::routes::llm::LlmConfig;
 use super::routes::route::RouteConfig;
 
-/// The settings of routes and consumers that the released `RouteConfig` and `Consumer` have no field for.
+/// Newer settings of routes and consumers. Adding them to the public `RouteConfig` and `Consumer` structs would break the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extensions {
     /// The expiry times of API keys, from `consumers[].keys[].expires`.

@@ -27,7 +27,8 @@ impl ClientIpHeader {
     }
 }
 
-/// The settings for proxies in front of Weir that the released `ProxyConfig` and `ListenerConfig` have no field for.
+/// Newer settings for proxies in front of Weir. Adding them to the public `ProxyConfig` and `ListenerConfig` structs would
+/// break the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DownstreamConfig {
     /// `proxy.client_ip_header`, if it names a header with a single address.

@@ -126,7 +126,10 @@ fn credential_ids(consumer: &Consumer) -> impl Iterator<Item = CredentialId<'_>>
     credentials.chain(issuers.map(|issuer| CredentialId::Issuer(&issuer.name)))
 }
 
-fn names_with_section<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> Vec<(&'static str, String)> {
+fn names_with_section<'c>(
+    key: &'static str,
+    names: impl Iterator<Item = &'c str>,
+) -> Vec<(&'static str, String)> {
     names.map(|name| (key, name.to_owned())).collect()
 }
 

@@ -1,7 +1,7 @@
-//! Decides which rules a route with `respond.quota` can list, and on which of their routes it evaluates them.
+//! Decides which rules a route with `respond.quota` can report to a caller, and against which routes it evaluates each rule.
 //!
-//! A quota route performs only its own authentication. It must not accept a key that the rule's routes would not accept from the
-//! same client.
+//! A quota route performs only its own authentication. It must not accept a rate limit key from a client if the rule's routes
+//! would reject that key.
 
 use std::collections::HashMap;
 
@@ -9,7 +9,7 @@ use http::HeaderName;
 use http::header::{COOKIE, HOST};
 use thiserror::Error;
 use weir_auth::{AuthConfig, CredentialSource};
-use weir_rules::{CountBy, KeyPart, Rule, RuleScope, parent_rule_name, has_service_key};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, has_service_key, parent_rule_name};
 
 use crate::Config;
 use crate::model::routes::external_auth::ExternalAuth;
@@ -34,7 +34,9 @@ impl CredentialType {
     pub fn from_source(source: &CredentialSource) -> Self {
         match source {
             CredentialSource::Token(_) => Self::Jwt,
-            CredentialSource::Header(_) | CredentialSource::Query(_) | CredentialSource::Bearer => Self::ApiKey,
+            CredentialSource::Header(_) | CredentialSource::Query(_) | CredentialSource::Bearer => {
+                Self::ApiKey
+            }
             CredentialSource::Basic => Self::Password,
         }
     }
@@ -89,7 +91,11 @@ impl Config {
         let (mut by_route, mut by_upstream) = (HashMap::<_, Vec<_>>::new(), HashMap::<_, Vec<_>>::new());
         let group = |name| self.counter_names.upstream_group(name);
         for destination in &all {
-            let Destination { route, route_and_upstream_index: indexes, .. } = destination;
+            let Destination {
+                route,
+                route_and_upstream_index: indexes,
+                ..
+            } = destination;
             by_route.entry(&*route.name).or_default().push(destination);
             if let Some(upstream) = route.upstreams().nth(indexes.1) {
                 by_upstream.entry(group(upstream)).or_default().push(destination);

@@ -31,7 +31,11 @@ fn restart_settings() -> Vec<RestartSetting> {
 }
 
 /// Adds the keys of `section` that need a restart to `keys`, prefixed with `path`. If `needs_restart` is set, all of them do.
-fn add_restart_settings(section: &Settings, (path, needs_restart): (&str, bool), keys: &mut Vec<RestartSetting>) {
+fn add_restart_settings(
+    section: &Settings,
+    (path, needs_restart): (&str, bool),
+    keys: &mut Vec<RestartSetting>,
+) {
     for key in section.all_keys() {
         let name = format!("{path}{}", key.name);
         let needs_restart = needs_restart || matches!(key.reload_policy, ReloadPolicy::Restart);

@@ -19,7 +19,9 @@ impl Config {
     pub fn override_conflict(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
         live.iter().find_map(|(name, windows)| {
             let texts: Vec<_> = windows.iter().map(ToString::to_string).collect();
-            let problem = self.check_limit_change(self.rule(name)?, &texts, live, mode).err()?;
+            let problem = self
+                .check_limit_change(self.rule(name)?, &texts, live, mode)
+                .err()?;
             Some(format!(
                 "rule `{name}` has a runtime override ({}) that conflicts with this configuration: \
                  {problem}. Remove the override first: `weir limits unset {name}`",

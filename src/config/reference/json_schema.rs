@@ -66,7 +66,10 @@ fn property(key: &Key) -> Value {
     let mut schema = key.value_type.schema();
     let mut description = without_links(key.doc);
     if let ValueType::Duration(..) | ValueType::AnyOf(_) = key.value_type {
-        description = format!("{description} Values: {}.", without_links(&key.value_type.describe()));
+        description = format!(
+            "{description} Values: {}.",
+            without_links(&key.value_type.describe())
+        );
     }
     match key.if_absent {
         IfAbsent::Required | IfAbsent::DocumentedDefault("none") => {}

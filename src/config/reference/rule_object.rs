@@ -55,7 +55,12 @@ fn rename_keys(section: &Settings, origin: &Origin, value: &Value) -> Item {
     let mut item = Item::section(origin);
     for (name, value) in entries.iter().filter(|(_, value)| !value.is_null()) {
         let key = section.all_keys().find(|key| camel_case(key.name) == *name);
-        let Some(Key { name, value_type: values, .. }) = key else {
+        let Some(Key {
+            name,
+            value_type: values,
+            ..
+        }) = key
+        else {
             item.put(name, Item::of_json(origin, value));
             continue;
         };
@@ -96,7 +101,10 @@ fn property(key: &Key) -> Value {
     let mut schema = schema(&key.value_type);
     let mut description = without_links(key.doc);
     if schema.get("type").is_none() {
-        description = format!("{description} Values: {}.", without_links(&key.value_type.describe()));
+        description = format!(
+            "{description} Values: {}.",
+            without_links(&key.value_type.describe())
+        );
     }
     schema["description"] = description.into();
     schema

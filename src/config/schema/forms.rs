@@ -48,7 +48,10 @@ impl TextFormat {
     }
 
     const fn invalid_examples(self, invalid: &'static [&'static str]) -> Self {
-        Self { invalid_examples: invalid, ..self }
+        Self {
+            invalid_examples: invalid,
+            ..self
+        }
     }
 
     const fn redaction(self, redaction: Redaction) -> Self {
@@ -240,9 +243,10 @@ pub(crate) static JWKS_URL: TextFormat = format("`https://HOST[:PORT]/PATH`", r"
     .invalid_examples(&["id.example.com/keys", "ftp://id.example.com/keys"]);
 
 /// A selector for a consumer or a group.
-pub(crate) static CALLER_SELECTOR: TextFormat = format("`consumer:NAME`, `group:NAME`", "^(consumer|group):.+$")
-    .examples(&["consumer:app"])
-    .invalid_examples(&["app", "group:", "10.0.0.0/8"]);
+pub(crate) static CALLER_SELECTOR: TextFormat =
+    format("`consumer:NAME`, `group:NAME`", "^(consumer|group):.+$")
+        .examples(&["consumer:app"])
+        .invalid_examples(&["app", "group:", "10.0.0.0/8"]);
 
 pub(crate) static SECRET: TextFormat = format("visible ASCII", "^[!-~]{1,4096}$")
     .examples(&["a-long-random-text", "7"])
@@ -368,9 +372,10 @@ pub(crate) static VALUE_PATTERN: TextFormat = format(PATTERN.doc, PATTERN.patter
     .invalid_examples(PATTERN.invalid_examples)
     .redaction(Redaction::All);
 
-pub(crate) static PATH_REPLACEMENT: TextFormat = format("path; `$1` is the first capture group", "^[/$][^?#]*$")
-    .examples(&["/v2/x", "$0"])
-    .invalid_examples(&["v2", "/v2?x"]);
+pub(crate) static PATH_REPLACEMENT: TextFormat =
+    format("path; `$1` is the first capture group", "^[/$][^?#]*$")
+        .examples(&["/v2/x", "$0"])
+        .invalid_examples(&["v2", "/v2?x"]);
 
 pub(crate) static METHOD: TextFormat = format("uppercase method", "^[^a-z ]+$")
     .examples(&["GET"])

@@ -296,8 +296,11 @@ impl<'a> Section<'a> {
             if remedy.is_empty() {
                 remedy = format!("valid keys are {}", self.known_keys.join(", "));
             }
-            self.errors
-                .error(&at, format!("unknown key `{}`", sanitize_for_message(&entry.key)), remedy);
+            self.errors.error(
+                &at,
+                format!("unknown key `{}`", sanitize_for_message(&entry.key)),
+                remedy,
+            );
         }
     }
 

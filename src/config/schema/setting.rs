@@ -111,8 +111,8 @@ pub(crate) enum SecretReferenceMode {
     SingleValue,
     /// A reference provides one list item per line.
     ItemPerLine,
-    /// Like `Value`, for a setting whose values are sent upstream, and its children. Unless the value is a credential, an unset
-    /// `${NAME}` is literal text.
+    /// Like `SingleValue`, for a setting whose values are sent upstream, and its children. Unless the value is a credential, an
+    /// unset `${NAME}` is literal text.
     Forwarded,
     /// References are not expanded in this setting or its children.
     Literal,

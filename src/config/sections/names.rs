@@ -111,7 +111,7 @@ pub(crate) fn register_name(
     Some(found.value)
 }
 
-/// The location at which each name or credential is used, formatted for error messages. The text takes less memory than an
+/// The location of the first use of each name or credential, formatted for error messages. The text takes less memory than a
 /// [`Location`].
 pub(crate) type FirstUses<K> = HashMap<K, Box<str>>;
 

@@ -37,7 +37,10 @@ pub(crate) fn count_by(text: &str) -> Result<CountBy, BadValue> {
 /// Parses a part of a rule. Errors have no separate remedy, because the rule parsers already suggest the nearest valid word.
 pub(crate) fn parse_rule_value<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, BadValue> {
     if text.len() > RULE_TEXT_BYTES_MAX || text.chars().any(char::is_control) {
-        let problem = format!("`{}` is too long or contains control characters", sanitize_for_message(text));
+        let problem = format!(
+            "`{}` is too long or contains control characters",
+            sanitize_for_message(text)
+        );
         return fail(problem, "");
     }
     text.parse().or_else(|RuleError(problem)| fail(problem, ""))
@@ -103,14 +106,17 @@ const SERVICE_PREFIX: &str = "service:";
 /// The longest path of a Unix socket (`sun_path` in unix(7)).
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
-/// Reads a server as [`target`] does. Kubernetes resources, which set `has_services`, can also have `service:NAMESPACE/NAME:PORT`.
-/// Only other sources can have `unix:PATH`, because a tenant must not reach the sockets of the node.
+/// Returns a parser like [`target`]. With `has_services` (Kubernetes resources), it also accepts `service:NAMESPACE/NAME:PORT`.
+/// Otherwise it accepts `unix:PATH`, which tenants must not use to reach the node's sockets.
 pub(crate) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<Target, BadValue> {
     move |text| match text.strip_prefix(SERVICE_PREFIX) {
         None if text.starts_with(Target::UNIX_PREFIX) && !has_services => unix_target(text),
         None => target(text),
         Some(_) if !has_services => fail(
-            format!("target `{}` is only allowed in Kubernetes resources", sanitize_for_message(text)),
+            format!(
+                "target `{}` is only allowed in Kubernetes resources",
+                sanitize_for_message(text)
+            ),
             "use http://HOST:PORT with the DNS name of the Service",
         ),
         Some(reference) => service_target(text, reference),
@@ -239,7 +245,10 @@ pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
 pub(crate) fn discovery_name(text: &str) -> Result<String, BadValue> {
     let remedy = "use NAME:PORT, such as `weir-peers:7946`";
     if text.parse::<SocketAddr>().is_ok() {
-        let problem = format!("expected a DNS name, found IP address `{}`", sanitize_for_message(text));
+        let problem = format!(
+            "expected a DNS name, found IP address `{}`",
+            sanitize_for_message(text)
+        );
         return fail(problem, "move it to `cluster.seeds` (--seed)");
     }
     seed(text).or_else(|_| invalid("DNS name and port", text, remedy))
@@ -305,7 +314,10 @@ pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
         }
         let remedy = did_you_mean(level, LEVELS);
         if !LEVELS.contains(&level.to_lowercase().as_str()) && !remedy.is_empty() {
-            return fail(format!("unknown log level `{}`", sanitize_for_message(level)), remedy);
+            return fail(
+                format!("unknown log level `{}`", sanitize_for_message(level)),
+                remedy,
+            );
         }
     }
     #[cfg(feature = "gateway")]

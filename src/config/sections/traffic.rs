@@ -41,8 +41,8 @@ pub(crate) struct TrafficConfig {
 }
 
 /// Reads the traffic sections, then checks that all referenced names exist and that every rule can apply. `modes` has the
-/// default sync mode of rules, and `names` already has the listener names. `allows_no_routes` allows a node with other work to
-/// have no routes or upstreams.
+/// default sync mode of rules, and `names` already has the listener names. If `allows_no_routes` is set, routes and upstreams
+/// are optional.
 pub(crate) fn read(
     root: &mut Section<'_>,
     mut names: NameRegistry,
@@ -179,7 +179,10 @@ pub(super) fn route(
         auth,
         ..route?
     };
-    if let Some(idle) = idle.or(extend_default_timeouts(&mut route.action, &names.upstream_timeouts)) {
+    if let Some(idle) = idle.or(extend_default_timeouts(
+        &mut route.action,
+        &names.upstream_timeouts,
+    )) {
         names.extensions.idle_timeouts.insert(route.name.clone(), idle);
     }
     routes::passthrough::check_passthrough(&route, &passthrough, report);

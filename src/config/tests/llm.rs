@@ -9,7 +9,8 @@ const BASE_YAML: &str =
 
 /// Returns the configuration with its warnings, or its errors.
 fn load(route: &str, rule: &str) -> Result<(Config, String), String> {
-    let text = format!("{BASE_YAML}routes: [{{name: r, {route}}}]\nrules: [{{name: l, windows: 9/day, {rule}}}]");
+    let text =
+        format!("{BASE_YAML}routes: [{{name: r, {route}}}]\nrules: [{{name: l, windows: 9/day, {rule}}}]");
     let layer = Layer::from_yaml("test", &text).unwrap();
     let config = Config::resolve(layer.clone(), &HostInfo::default()).map_err(|errors| errors.to_string())?;
     let warnings = config.warnings(&layer).iter().map(ToString::to_string).collect();

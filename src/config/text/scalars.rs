@@ -152,7 +152,10 @@ pub(crate) fn boolean(text: &str) -> Result<bool, BadValue> {
         "true" | "True" | "TRUE" | "1" => Ok(true),
         "false" | "False" | "FALSE" | "0" => Ok(false),
         _ => fail(
-            format!("invalid value `{}`: expected `true` or `false`", sanitize_for_message(text)),
+            format!(
+                "invalid value `{}`: expected `true` or `false`",
+                sanitize_for_message(text)
+            ),
             "",
         ),
     }

@@ -27,7 +27,12 @@ fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>
                 let Some((values, _)) = values.child(&entry.key) else {
                     continue;
                 };
-                let path = [path, if path.is_empty() { "" } else { "." }, &sanitize_for_message(&entry.key)].concat();
+                let path = [
+                    path,
+                    if path.is_empty() { "" } else { "." },
+                    &sanitize_for_message(&entry.key),
+                ]
+                .concat();
                 if matches!(entry.node.value, Value::Null) {
                     warnings.add(
                         &path,

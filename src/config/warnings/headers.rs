@@ -1,4 +1,4 @@
-//! Rules, route matches and load balancers that read the client's value of a header that Weir sets later.
+//! Warns about rules, route matches and load balancers that read a header before Weir sets it, and so see the client's value.
 //!
 //! Rules do see Weir's values of the consumer headers, of `copy_headers`, and of headers that are set from JWT claims.
 
@@ -77,7 +77,7 @@ pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
 const SELECTOR_REMEDY: &str =
     "use `route`, `consumer`, `group` or `claim` in the rule, unless it is meant to use the client's value";
 
-/// An index of the request headers that Weir sets itself, for finding rules that read the client's value instead.
+/// An index of the request headers that Weir sets itself. Used to find rules that read such a header too early.
 struct HeaderSources<'c> {
     config: &'c Config,
     /// Whether Weir sets the consumer headers.

@@ -37,8 +37,8 @@ use crate::text::scalars::sanitize_for_message;
 use collector::{WARNINGS_MAX, Warnings};
 
 impl Config {
-    /// Returns up to 100 warnings about settings that are valid but ineffective. `layer` is the source of this configuration,
-    /// and provides their positions.
+    /// Returns up to 100 warnings about valid but ineffective settings. `layer` is the parsed input, which provides their
+    /// source positions.
     #[must_use]
     pub fn warnings(&self, layer: &Layer) -> Vec<ConfigError> {
         let mut warnings = Warnings {
@@ -83,7 +83,10 @@ impl Config {
                 if let Some(expires) = expires.filter(|expires| *expires <= now) {
                     warnings.add(
                         &format!("consumers[{index}].keys[{position}].expires"),
-                        format!("this key of `{}` expired at {expires}", sanitize_for_message(&consumer.name)),
+                        format!(
+                            "this key of `{}` expired at {expires}",
+                            sanitize_for_message(&consumer.name)
+                        ),
                         "remove the key, or set a later time",
                     );
                 }
@@ -109,8 +112,8 @@ impl Config {
         self.first_warning(&[forward_auth::check])
     }
 
-    /// Returns which of `limits.deny` and `limits.exempt` are set while the rate limit service has descriptors, to which they
-    /// do not apply.
+    /// Returns the names of the lists `limits.deny` and `limits.exempt` that are set, if the rate limit service has
+    /// descriptors. These lists do not apply to descriptors.
     #[doc(hidden)]
     pub fn lists_ignored_by_descriptors(&self) -> impl Iterator<Item = &'static str> + use<> {
         let has_descriptors = self.ratelimit.listen.is_some() && !self.ratelimit.domains.is_empty();

@@ -58,7 +58,10 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
     match &one.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => {
             if let Some(syntax) = pattern_syntax(path) {
-                let problem = format!("path `{}` is compared literally: {syntax}", sanitize_for_message(path));
+                let problem = format!(
+                    "path `{}` is compared literally: {syntax}",
+                    sanitize_for_message(path)
+                );
                 warnings.add(
                     key,
                     problem,
@@ -85,7 +88,10 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
         .map(|parameter| (&*parameter.name, &parameter.value));
     for (name, value) in headers.chain(parameters) {
         if matches!(value, ValueMatch::Exact(text) if text == "*" || text.ends_with(" *")) {
-            let problem = format!("`*` in the condition on `{}` is not a wildcard", sanitize_for_message(name));
+            let problem = format!(
+                "`*` in the condition on `{}` is not a wildcard",
+                sanitize_for_message(name)
+            );
             warnings.add(key, problem, "use `present: true` or `regex`");
         }
     }

@@ -1,9 +1,10 @@
-//! Rules that limit other requests, or count by another key, than they appear to.
+//! Warns about rules that match unexpected requests or count by an unexpected key.
 
 use std::collections::{HashMap, HashSet};
 
 use weir_rules::{
-    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Selector, parent_rule_name,
+    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Selector,
+    parent_rule_name,
 };
 
 use super::Warnings;
@@ -210,7 +211,10 @@ fn check_paths<'c>(
     for selector in selectors {
         let Selector::Path(path) = selector else { continue };
         if let Some(syntax) = pattern_syntax(path) {
-            let problem = format!("`path:{}` matches one exact path: {syntax}", sanitize_for_message(path));
+            let problem = format!(
+                "`path:{}` matches one exact path: {syntax}",
+                sanitize_for_message(path)
+            );
             warnings.add(
                 key,
                 problem,

@@ -110,7 +110,8 @@ impl Elector {
         });
         let lease = self.election.acquire(lease, &timestamp());
         let request = if is_new {
-            self.request_builder.create(&PostParams::default(), json_bytes(&lease))?
+            self.request_builder
+                .create(&PostParams::default(), json_bytes(&lease))?
         } else {
             self.update_request(&lease)?
         };
@@ -142,14 +143,19 @@ impl Elector {
 
     async fn read_lease(&self) -> Result<Value, RequestError> {
         self.api
-            .call(self.request_builder.get(&self.lease_name, &GetParams::default())?)
+            .call(
+                self.request_builder
+                    .get(&self.lease_name, &GetParams::default())?,
+            )
             .await
     }
 
     /// Builds an update request, which fails with a conflict if the Lease has changed since it was read.
     fn update_request(&self, lease: &Value) -> Result<Request<Vec<u8>>, RequestError> {
         let params = PostParams::default();
-        Ok(self.request_builder.replace(&self.lease_name, &params, json_bytes(lease))?)
+        Ok(self
+            .request_builder
+            .replace(&self.lease_name, &params, json_bytes(lease))?)
     }
 
     fn set_leader(&mut self, lease_until: LeaderDeadline) {

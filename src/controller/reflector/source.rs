@@ -31,8 +31,8 @@ impl WatchSource {
         sources
     }
 
-    /// Whether a node must be able to list this source before it serves requests. Without the other kinds, routes are missing or
-    /// fail closed; without these, they would be served unprotected or not work at all.
+    /// Returns whether this source must be listed before the node serves requests. Without a required source, routes would be
+    /// unprotected or broken. Without any other, they are only missing or fail closed.
     pub(super) fn is_required(&self) -> bool {
         !matches!(
             self.kind,

@@ -117,7 +117,9 @@ impl Store {
                 state
             }
             SourceEvent::Fetched(name, object) => {
-                let is_referenced = self.reference_tracker.record_success(&(source.kind, name.clone()));
+                let is_referenced = self
+                    .reference_tracker
+                    .record_success(&(source.kind, name.clone()));
                 match object.filter(|_| is_referenced) {
                     Some(object) => self.put(source.kind, name, object),
                     None => self.remove(source.kind, &name),
@@ -170,7 +172,12 @@ impl Store {
         }
         // A cache that an earlier version wrote has unreferenced objects too.
         self.update_references(references);
-        for (kind, name) in self.reference_tracker.never_fetched().cloned().collect::<Vec<_>>() {
+        for (kind, name) in self
+            .reference_tracker
+            .never_fetched()
+            .cloned()
+            .collect::<Vec<_>>()
+        {
             if let Some(object) = cache.get(kind, &name) {
                 self.put(kind, name, object.clone());
             }
@@ -239,14 +246,18 @@ impl Store {
 
     fn sync_state(&self) -> SyncState {
         let is_listed = |state: &SourceState| state.is_listed();
-        let is_ready =
-            |state: &SourceState| is_listed(state) || (self.is_initial_sync_over && *state == SourceState::Forbidden);
+        let is_ready = |state: &SourceState| {
+            is_listed(state) || (self.is_initial_sync_over && *state == SourceState::Forbidden)
+        };
         let has_references = || {
             let is_unavailable =
                 |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
             self.was_synced || self.reference_tracker.blocking_startup().all(is_unavailable)
         };
-        if self.unlisted_sources().any(|source| self.forbidden.contains(source)) {
+        if self
+            .unlisted_sources()
+            .any(|source| self.forbidden.contains(source))
+        {
             SyncState::Waiting
         } else if self.sources.values().all(is_ready)
             && self.sources.values().any(is_listed)

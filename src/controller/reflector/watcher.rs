@@ -18,7 +18,8 @@ use weir_telemetry::log::{error, info, warn};
 
 use super::source::{SourceEvent, WatchSource, field_selector, normalize};
 use crate::client::{
-    ApiClient, ApiStatus, Backoff, ErrorKind, PAGE_SIZE, RequestError, WatchLines, api_version, jitter, requests,
+    ApiClient, ApiStatus, Backoff, ErrorKind, PAGE_SIZE, RequestError, WatchLines, api_version, jitter,
+    requests,
 };
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
@@ -114,7 +115,10 @@ impl Watcher {
         };
         let mut objects = Vec::new();
         let version = loop {
-            let page = self.api.call::<ListPage>(self.request_builder.list(&params)?).await;
+            let page = self
+                .api
+                .call::<ListPage>(self.request_builder.list(&params)?)
+                .await;
             let page = match page {
                 // The continue token has expired. List again without pagination, which might otherwise never finish.
                 Err(failure) if failure.kind() == ErrorKind::Gone && params.limit.is_some() => {
@@ -157,7 +161,10 @@ impl Watcher {
     /// Gets the version to start a metadata watch from, without listing the objects. Referenced ones are fetched separately.
     async fn fetch_version(&mut self) -> Result<Duration, RequestError> {
         let params = ListParams::default().limit(1);
-        let page: ListPage = self.api.call(self.request_builder.list_metadata(&params)?).await?;
+        let page: ListPage = self
+            .api
+            .call(self.request_builder.list_metadata(&params)?)
+            .await?;
         self.resource_version = Some(page.metadata.resource_version);
         self.send(SourceEvent::Listed(Vec::new())).await;
         Ok(Duration::ZERO)

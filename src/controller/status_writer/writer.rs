@@ -133,7 +133,8 @@ impl StatusWriter {
         }
         let since = std::mem::take(&mut self.history.unused_since);
         // During an uninstall the pods outlive the owner. A Service that they wrote then would have none, and be left behind.
-        let is_uninstalling = self.history.has_seen_owner && self.ownership.owner_references(objects).is_none();
+        let is_uninstalling =
+            self.history.has_seen_owner && self.ownership.owner_references(objects).is_none();
         if snapshot.meta.is_up_to_date && result.is_up_to_date && !is_uninstalling {
             writes.extend(diff::services(desired, objects, &self.ownership, |service| {
                 if self.history.logged_errors.insert((Kind::Service, ErrorKind::Conflict)) {
@@ -174,7 +175,11 @@ impl StatusWriter {
         if is_outdated || !self.has_lease() {
             return None;
         }
-        let response = async { self.api.call::<Value>(request(write, &self.reporting_instance)?).await };
+        let response = async {
+            self.api
+                .call::<Value>(request(write, &self.reporting_instance)?)
+                .await
+        };
         // The write must finish before another node can become leader.
         let limit = self.timing.lease_duration / 4;
         let response = timeout(limit, response).await;

@@ -164,7 +164,9 @@ async fn throttled_requests_are_retried() {
     let request = requests(Kind::HttpRoute, None)
         .list(&ListParams::default())
         .unwrap();
-    let answer = ApiClient(options.access.client().unwrap()).call::<Value>(request).await;
+    let answer = ApiClient(options.access.client().unwrap())
+        .call::<Value>(request)
+        .await;
     assert_eq!(answer.unwrap_err().retry_after(), Duration::from_secs(1));
     let node = Node::start(options);
     wait_until("it is asked", || server.fault_count("HTTPRoute") > 0).await;

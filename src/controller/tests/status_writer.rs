@@ -171,7 +171,10 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
     let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
     wait_until("another has the lease", || holder() == "b").await;
     server.put("HTTPRoute", "shop", "b", json!({"spec": {"change": 2}}));
-    wait_until("the other writes", || status_authors(&server).contains(&"b".to_owned())).await;
+    wait_until("the other writes", || {
+        status_authors(&server).contains(&"b".to_owned())
+    })
+    .await;
     b.wait_for_sync(&server).await;
     a.wait_for_sync(&server).await;
     a.handle.stop().await;
@@ -199,7 +202,10 @@ async fn an_outdated_status_is_recomputed() {
     populate(&server);
     server.set_fault("HTTPRoute", Fault::StatusConflict);
     let node = start(&server, "a").await;
-    wait_until("all statuses fit their objects", || status_authors(&server).len() == 2).await;
+    wait_until("all statuses fit their objects", || {
+        status_authors(&server).len() == 2
+    })
+    .await;
     assert_eq!(server.fault_count("HTTPRoute"), 1);
     let overtaken = server.objects("httproutes");
     assert!(

@@ -205,7 +205,10 @@ impl ShareTable {
     }
 }
 
-fn memberships_starting_at(memberships: &[Arc<Membership>], start: UnixMillis) -> impl Iterator<Item = &Arc<Membership>> {
+fn memberships_starting_at(
+    memberships: &[Arc<Membership>],
+    start: UnixMillis,
+) -> impl Iterator<Item = &Arc<Membership>> {
     let first = memberships.partition_point(|membership| membership.start > start);
     let rest = memberships.get(first..).unwrap_or_default();
     rest.iter()
@@ -220,7 +223,9 @@ impl Shares for ShareTable {
     }
 
     fn is_decided(&self, start: UnixMillis) -> bool {
-        memberships_starting_at(&self.memberships.load(), start).next().is_some()
+        memberships_starting_at(&self.memberships.load(), start)
+            .next()
+            .is_some()
     }
 }
 

@@ -38,4 +38,4 @@ pub(crate) use self::store::ClientStore;
 pub use self::store::OVERRIDES_MAX;
 pub use self::sync::{ClientSync, SurveyMessage, SyncContext, SyncPeer};
 pub use self::usage_recording::MeterInfo;
-pub use weir_rules::{PropertiesByRule, RuleProperties, parent_rule_name, has_service_key};
+pub use weir_rules::{PropertiesByRule, RuleProperties, has_service_key, parent_rule_name};

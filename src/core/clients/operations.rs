@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use weir_rules::{Hits, Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
 
-use super::record::{ClientId, ClientProfile, LimitList, Override, OverrideKind, OVERRIDE_RETENTION, TierHistory};
+use super::record::{
+    ClientId, ClientProfile, LimitList, OVERRIDE_RETENTION, Override, OverrideKind, TierHistory,
+};
 use super::rule_settings::{ClientRules, family_id};
 use super::store::{ClientStore, DENIED_CLIENT_NAMES_MAX, OVERRIDES_MAX};
 use super::table::{LOCAL_SOURCE, ReadOptions};
@@ -50,7 +52,7 @@ impl Limiter {
 impl<'l> Clients<'l> {
     // Rules.
 
-    /// Like [`Limiter::set_rules`], and replaces the traits of all rules in the same step.
+    /// Like [`Limiter::set_rules`], but also replaces the [`RuleProperties`] of all rules in the same step.
     pub fn set_rules(self, rules: Vec<Rule>, traits: PropertiesByRule, from: UnixMillis) {
         let is_tracked = |traits: &RuleProperties| traits.reports_usage || traits.tracks_tier;
         self.store()
@@ -80,12 +82,15 @@ impl<'l> Clients<'l> {
         }
     }
 
-    /// Sweeps one shard of each table, and returns the rules whose overrides have all ended to the fast path.
+    /// Sweeps one shard of each table. Rules whose overrides have all ended stop looking them up.
     pub(crate) fn sweep(self, round: usize, now: UnixMillis) {
         let store = self.store();
         store.streams().iter().for_each(|stream| stream.sweep(round, now));
         let is_over = |time: UnixMillis| time.plus(OVERRIDE_RELEASE_DELAY) <= now;
-        store.bans.overridden_rules.release(|_, last_used| is_over(last_used));
+        store
+            .bans
+            .overridden_rules
+            .release(|_, last_used| is_over(last_used));
         let limits = &store.limits.overridden_rules;
         limits.release(|family, last_used| is_over(self.counters_expire_at(family, last_used)));
         self.sync_rule_table();
@@ -120,7 +125,7 @@ impl<'l> Clients<'l> {
         })
     }
 
-    /// Returns the traits of `rule`.
+    /// Returns the properties of `rule`.
     #[must_use]
     pub fn rule_properties(self, rule: &Rule) -> RuleProperties {
         self.limiter.table().client_rules.properties_of(rule)
@@ -140,7 +145,7 @@ impl<'l> Clients<'l> {
         entry.map(|entry| entry.id)
     }
 
-    /// Returns the limit of `key` under the rule at `place`, in the window of `period` that contains `time`.
+    /// Returns the limit of `key` under the rule at `index`, in the window of `period` that contains `time`.
     #[must_use]
     pub fn limit_at(self, index: usize, period: Period, key: KeyHash, time: UnixMillis) -> Option<u64> {
         let table = self.limiter.table();
@@ -176,7 +181,7 @@ impl<'l> Clients<'l> {
         row.map_or(0, |row| row.total().saturating_sub(counters.refunded(&row.key)))
     }
 
-    /// Returns whether `key` has any usage or an automatic ban under the rule at `place`.
+    /// Returns whether `key` has any usage or an automatic ban under the rule at `index`.
     #[must_use]
     pub fn has_usage(self, index: usize, key: KeyHash, now: UnixMillis) -> bool {
         let charge = Charge {
@@ -260,7 +265,7 @@ impl<'l> Clients<'l> {
         rule.mode_in(self.limiter.mode()) != SyncMode::Bounded && rule.windows.iter().any(is_replaced)
     }
 
-    /// Returns the names of the rules that have a runtime limit of a client which none of their tiers enforces.
+    /// Returns the names of the rules with an ineffective per-client runtime limit: one that no tier of the rule enforces.
     #[must_use]
     pub fn rules_with_unenforced_limits(self, now: UnixMillis) -> Vec<String> {
         if self.store().limits.overridden_rules.is_unused() {
@@ -306,7 +311,7 @@ impl<'l> Clients<'l> {
             || name.contains(['\\', char::REPLACEMENT_CHARACTER])
     }
 
-    /// Replicates the name and the tier of a client of the rule at `place`, if that rule reports usage or tracks tiers.
+    /// Replicates the name and the tier of a client of the rule at `index`, if that rule reports usage or tracks tiers.
     pub fn track_client(self, index: usize, key: KeyHash, identity: &Identity<'_>, now: UnixMillis) {
         let table = self.limiter.table();
         let Some(entry) = table.client_settings(index).filter(|entry| entry.is_tracked()) else {
@@ -377,7 +382,14 @@ impl<'l> Clients<'l> {
         });
     }
 
-    fn replicate_name(self, table: &RuleTable, index: usize, key: KeyHash, expires: UnixMillis, now: UnixMillis) {
+    fn replicate_name(
+        self,
+        table: &RuleTable,
+        index: usize,
+        key: KeyHash,
+        expires: UnixMillis,
+        now: UnixMillis,
+    ) {
         let entry = table.client_settings(index);
         if let Some(entry) = entry.filter(|entry| !entry.counts_credentials && !entry.is_tracked())
             && let Some(name) = self.limiter.names().name(key)
@@ -410,7 +422,7 @@ impl<'l> Clients<'l> {
         }
     }
 
-    /// Returns the [`tier_id`](super::tier_id) of the last request of `key` before `time`, if the rule at `place` tracks that.
+    /// Returns the [`tier_id`](super::tier_id) of the last request of `key` before `time`, if the rule at `index` tracks tiers.
     #[must_use]
     pub fn tier_at(self, index: usize, key: KeyHash, time: UnixMillis) -> Option<RuleId> {
         let table = self.limiter.table();
@@ -435,10 +447,13 @@ impl<'l> Clients<'l> {
     /// Returns the name of `key`, as this node has seen it or a peer has replicated it.
     #[must_use]
     pub fn name(self, key: KeyHash) -> Option<String> {
-        self.limiter.names().name(key).or_else(|| self.replicated_name(key))
+        self.limiter
+            .names()
+            .name(key)
+            .or_else(|| self.replicated_name(key))
     }
 
-    /// Returns up to `count_active` keys whose replicated names `matches` accepts. Scans all names.
+    /// Returns up to `count` keys whose replicated names satisfy `matches`. Scans all names.
     #[must_use]
     pub fn find_replicated_keys(self, matches: impl Fn(&str) -> bool, count: usize) -> Vec<KeyHash> {
         let mut keys = Vec::new();

@@ -99,7 +99,9 @@ impl SurveyQuery {
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
         let is_wanted = |text: &str| self.search_terms.contains(&search_term(text));
-        let mut parts = name.split(KEY_PART_SEPARATOR).flat_map(|part| part.split(", credential "));
+        let mut parts = name
+            .split(KEY_PART_SEPARATOR)
+            .flat_map(|part| part.split(", credential "));
         is_wanted(name) || parts.any(|part| part.len() < name.len() && is_wanted(part))
     }
 
@@ -204,7 +206,12 @@ impl Clients<'_> {
         entries.take(count.into()).collect()
     }
 
-    fn busiest_keys(self, ids: &HashMap<usize, u64>, query: &SurveyQuery, now: UnixMillis) -> Vec<KeyRequests> {
+    fn busiest_keys(
+        self,
+        ids: &HashMap<usize, u64>,
+        query: &SurveyQuery,
+        now: UnixMillis,
+    ) -> Vec<KeyRequests> {
         let wanted: HashSet<_> = query.keys.iter().copied().collect();
         let loads = self.limiter.key_loads().into_iter().filter_map(|load| {
             let rule = *ids.get(&load.rule)?;

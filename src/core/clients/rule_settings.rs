@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use weir_rules::{CountBy, Period, PropertiesByRule, Rule, RuleId, RuleIds, RuleProperties, parent_rule_name};
+use weir_rules::{
+    CountBy, Period, PropertiesByRule, Rule, RuleId, RuleIds, RuleProperties, parent_rule_name,
+};
 
 /// Parts of header and parameter names that suggest a credential.
 const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secret", "session", "token"];
@@ -28,7 +30,8 @@ impl ClientRules {
         for rule in configured {
             let periods = new.report_periods_of(rule);
             if !periods.is_empty() {
-                new.reported_periods.insert(parent_rule_name(rule).to_owned(), periods);
+                new.reported_periods
+                    .insert(parent_rule_name(rule).to_owned(), periods);
             }
         }
         new
@@ -39,7 +42,11 @@ impl ClientRules {
         let traits = self.properties_of(rule);
         let own = rule.counted_windows().map(|it| it.period);
         let own = own.filter(|_| traits.reports_usage && traits.report_period.is_none());
-        let shared = self.reported_periods.get(parent_rule_name(rule)).into_iter().flatten();
+        let shared = self
+            .reported_periods
+            .get(parent_rule_name(rule))
+            .into_iter()
+            .flatten();
         let all: BTreeSet<_> = own.chain(traits.report_period).chain(shared.copied()).collect();
         all.into_iter().collect()
     }

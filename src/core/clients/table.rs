@@ -232,7 +232,8 @@ impl<R: Record> RecordTable<R> {
         self.len.fetch_sub(1, Relaxed);
         if R::IS_OVERRIDE && entry.is_active {
             let (family, last_used) = (entry.record.client().family(), entry.record.last_used());
-            self.overridden_rules.record_ended(family, true, last_used.min(now));
+            self.overridden_rules
+                .record_ended(family, true, last_used.min(now));
         }
     }
 

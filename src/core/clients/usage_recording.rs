@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use weir_rules::{KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, Window};
 
-use super::meter::{UsageMeter, MeteredPeriod};
+use super::meter::{MeteredPeriod, UsageMeter};
 use super::record::{ClientId, ClientProfile, TierHistory};
 use super::table::LOCAL_SOURCE;
 use super::{Clients, parent_rule_name};
@@ -27,7 +27,7 @@ pub struct MeterInfo {
 }
 
 impl Clients<'_> {
-    /// Returns whether the rule at `place` is reported.
+    /// Returns whether the rule at `index` records usage for reports.
     #[must_use]
     pub fn is_metered(self, index: usize) -> bool {
         self.limiter.table().meter(index).is_some()
@@ -86,7 +86,11 @@ impl Clients<'_> {
             };
             profiles.merge(profile, LOCAL_SOURCE, now);
         };
-        let policy = || it.limit_schedule.as_ref().map(|schedule| schedule.at(window.start));
+        let policy = || {
+            it.limit_schedule
+                .as_ref()
+                .map(|schedule| schedule.at(window.start))
+        };
         let info = |own: Option<u64>| MeterInfo {
             tier: meter.tier,
             limit: own.or_else(|| Some(policy()?.limit)).unwrap_or(0),
@@ -130,7 +134,7 @@ impl Clients<'_> {
         periods.cloned().unwrap_or_default()
     }
 
-    /// Returns the periods that the rule at `place` reports, including those of its runtime limits.
+    /// Returns the periods that the rule at `index` reports, including those of its runtime limits.
     #[must_use]
     pub fn metered_periods(self, index: usize) -> Vec<Period> {
         let table = self.limiter.table();

@@ -31,7 +31,7 @@ impl<'a> Registers<'a> {
         balance
     }
 
-    /// Records the level of `load_balance` if it begins an epoch, or has fallen and takes longer than `horizon` to refill.
+    /// Stores the level of `balance` if it begins an epoch, or has fallen and takes longer than `horizon` to refill.
     pub(crate) fn save_balance(
         self,
         balance: &mut Balance,

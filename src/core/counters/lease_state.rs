@@ -38,7 +38,7 @@ impl LeasedRow {
 }
 
 impl Counters {
-    /// Reads the room and the lease of `row`; `None` if it is gone, or not in gossip mode.
+    /// Returns a snapshot of `row` with its lease; `None` if the row is gone, or not in gossip mode.
     pub(crate) fn leased_row(&self, row: RowRef, now: UnixMillis) -> Option<LeasedRow> {
         let view = self
             .view(row)
@@ -52,7 +52,11 @@ impl Counters {
             ceiling: size::ceiling(explicit, view.peers, room, self.lead().nodes()),
             peer_hits: explicit.map_or(0, |lease| lease.peer_hits),
         };
-        Some(LeasedRow { view, effective_limit: room, lease })
+        Some(LeasedRow {
+            view,
+            effective_limit: room,
+            lease,
+        })
     }
 
     /// Sets the scope of leases. Decisions are not bound by leases until this is called.
@@ -99,7 +103,7 @@ impl Counters {
         self.lease_params.batches_below_half_limit.load(Relaxed)
     }
 
-    /// Raises the lease of `row` to `own` hits and this node's part of the remaining ones.
+    /// Raises the lease of `row` to `own` hits plus this node's part of the remaining hits.
     #[deprecated(note = "`Replication` obtains leases from the arbiter of each key")]
     pub fn confirm(&self, row: RowRef, own: u64) {
         let Some(view) = self.view(row).filter(|view| !view.bounded) else {

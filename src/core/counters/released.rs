@@ -1,5 +1,5 @@
-//! The released methods of [`Counters`] that only concern its table. Each forwards to the table's private method after
-//! the `=`, which has the documentation.
+//! The public methods of [`Counters`] that delegate to its table. Each calls the private method named after the `=`, which has
+//! the documentation.
 
 use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 

@@ -203,8 +203,8 @@ pub struct Decision {
     /// Whether the request created a row, or was its first hit on this node. The caller then records the name of the key in
     /// [`super::Limiter::names`].
     pub created: bool,
-    /// The rows that lack tokens, if only that stopped the request: the limits are not known to be reached, so peers may have
-    /// tokens to grant. Empty if the request was admitted, or if tokens would not help. See [`super::Limiter::want`].
+    /// The rows that lack tokens, if nothing else stopped the request. Their limits are not known to be reached, so peers may
+    /// have tokens to grant. Empty if the request was admitted, or if tokens would not help. See [`super::Limiter::want`].
     pub short: SmallVec<[Shortfall; 1]>,
     /// The reason for the denial. Meaningless if the request was admitted.
     pub reason: DenialReason,

@@ -34,8 +34,8 @@ struct DenyingWindow {
     reason: DenialReason,
 }
 
-/// Builds a denial by the window that `stop` identifies, and by every other window without room. These report zero remaining
-/// hits; the others report their unused hits.
+/// Builds the decision for a denied request. The window in `stop` and all other full windows report zero remaining hits; the
+/// rest report their unused hits.
 #[cold]
 pub(crate) fn build_denial(
     checks: &[WindowCheck<'_>],
@@ -235,7 +235,9 @@ impl<'a> WindowView<'a> {
                 FitResult::NeedsGrant(Shortfall { row, hits })
             }
             // The limit has room, but the lease has none.
-            (Some(row), _) if was_rejected && self.is_leased => FitResult::NeedsGrant(Shortfall { row, hits }),
+            (Some(row), _) if was_rejected && self.is_leased => {
+                FitResult::NeedsGrant(Shortfall { row, hits })
+            }
             (None, Some(ReserveFailure::Full(_))) => FitResult::Denied(DenialReason::Overflow),
             (_, Some(ReserveFailure::Contended(_))) => FitResult::Denied(DenialReason::InFlight),
             // The window was full during the decision, and its counts have changed since.
@@ -295,7 +297,9 @@ impl<'a> WindowView<'a> {
             check, window, quota, ..
         } = *self;
         match reason {
-            DenialReason::InFlight | DenialReason::NoRights => now.plus(TRANSIENT_RETRY_AFTER).min(window.end),
+            DenialReason::InFlight | DenialReason::NoRights => {
+                now.plus(TRANSIENT_RETRY_AFTER).min(window.end)
+            }
             DenialReason::Limit if check.entry.is_sliding => {
                 let counted = UsagePair {
                     previous: check.previous_usage(counters, window, quota.mode),

@@ -283,8 +283,8 @@ impl WindowCheck<'_> {
             .window_limit(client, self.entry.period, now)
     }
 
-    /// Returns the highest allowed count of a `find_or_insert_row` whose refunds and limit add up to the counter's maximum.
-    /// Holds move to a new row.
+    /// Returns the highest allowed count of a `row` whose refunds and limit add up to the counter's maximum. Holds move to a
+    /// new row.
     #[cold]
     fn saturated_count_max(&self, counters: &Counters, row: &RowKey, available: u64, now: UnixMillis) -> u64 {
         if self.entry.has_holds

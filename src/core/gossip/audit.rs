@@ -111,7 +111,10 @@ impl Audit {
             most: 0,
         };
         let next_end = row.until.plus(window.end.since(window.start));
-        let latest = self.latest_windows.entry(row.key.rule).or_insert((next_end, empty));
+        let latest = self
+            .latest_windows
+            .entry(row.key.rule)
+            .or_insert((next_end, empty));
         if latest.1.window.start < window.start {
             *latest = (next_end, empty);
         }
@@ -177,9 +180,12 @@ impl Audit {
             return;
         }
         self.drop_expired(ended_by);
-        self.latest_windows.retain(|_, (next_end, _)| *next_end > ended_by);
+        self.latest_windows
+            .retain(|_, (next_end, _)| *next_end > ended_by);
         let stale = self.latest_windows.values().map(|(next_end, _)| *next_end);
-        self.report_stale_at = stale.chain(self.worst_keys.iter().map(KeyExcess::expires_at)).min();
+        self.report_stale_at = stale
+            .chain(self.worst_keys.iter().map(KeyExcess::expires_at))
+            .min();
         let mut windows: Vec<_> = self.latest_windows.values().map(|(_, audit)| *audit).collect();
         windows.sort_by_key(|audit| (Reverse(audit.window.end), audit.rule));
         let totals = self.excess_totals.iter();

@@ -72,7 +72,9 @@ impl ClockMonitor {
         let mut update = ClockUpdate::default();
         let last = self.last_poll.replace(now).unwrap_or(now);
         self.detect_step(last, grace, now, &mut update);
-        let ended = self.forward_step.take_if(|step| step.correction_deadline <= now.monotonic);
+        let ended = self
+            .forward_step
+            .take_if(|step| step.correction_deadline <= now.monotonic);
         if ended.is_some() {
             update.retained_range = Some(None);
         }

@@ -35,6 +35,9 @@ impl Confirmations {
     /// Removes and returns the rows whose count the dead `peer` reported only in a confirmation, so that no log contains it.
     pub(crate) fn take_unlogged_rows(&mut self, peer: OriginIndex) -> Vec<RowRef> {
         let gone = |(_, of): &(RowRef, OriginIndex)| *of == peer;
-        self.unlogged_counts.extract_if(.., gone).map(|(row, _)| row).collect()
+        self.unlogged_counts
+            .extract_if(.., gone)
+            .map(|(row, _)| row)
+            .collect()
     }
 }

@@ -34,7 +34,8 @@ pub(crate) fn export_rows(
         let window = view.key.window;
         let is_short = Duration::from_millis(window.end.0 - window.start.0) < min_length;
         // The rows of a client that was reset are found through its resets.
-        let is_reported = || parts.counters.is_usage_reported(view.key.rule) || view.key.rule == RuleId::RESETS;
+        let is_reported =
+            || parts.counters.is_usage_reported(view.key.rule) || view.key.rule == RuleId::RESETS;
         if view.until <= now || is_short && !(view.until > window.end && is_reported()) {
             return;
         }
@@ -195,7 +196,11 @@ mod tests {
             .collect();
         for second in from..from + rounds {
             for node in nodes.iter_mut() {
-                let others: Vec<_> = all.iter().filter(|(_, at)| *at != node.address).cloned().collect();
+                let others: Vec<_> = all
+                    .iter()
+                    .filter(|(_, at)| *at != node.address)
+                    .cloned()
+                    .collect();
                 node.replication.handle_membership(&others, now(second));
                 node.replication.handle_timeout(now(second));
             }
@@ -204,8 +209,13 @@ mod tests {
                     .iter_mut()
                     .flat_map(|node| std::iter::from_fn(|| node.replication.poll_transmit()));
                 for transmit in sent.collect::<Vec<_>>() {
-                    for node in nodes.iter_mut().filter(|node| transmit.to.contains(&node.address)) {
-                        node.replication.handle_datagram(&transmit.payload, now(second)).unwrap();
+                    for node in nodes
+                        .iter_mut()
+                        .filter(|node| transmit.to.contains(&node.address))
+                    {
+                        node.replication
+                            .handle_datagram(&transmit.payload, now(second))
+                            .unwrap();
                     }
                 }
             }
@@ -261,7 +271,10 @@ mod tests {
         nodes[0].replication.restore(&rows, now(5));
         gossip(&mut nodes, 5, 8);
         assert_eq!(
-            (nodes[0].replication.has_untold(), nodes[0].replication.stats().rows_adopted),
+            (
+                nodes[0].replication.has_untold(),
+                nodes[0].replication.stats().rows_adopted
+            ),
             (false, 0)
         );
         assert_eq!(admitted(&mut nodes[0], 13), 0);
@@ -300,12 +313,20 @@ mod tests {
         let day = 86_400;
         assert_eq!(snapshot(&node, day), []);
         for seconds in [day, day * 9] {
-            assert_eq!(start(0, 2, SyncMode::Gossip).replication.restore(&rows, now(seconds)), 0);
+            assert_eq!(
+                start(0, 2, SyncMode::Gossip)
+                    .replication
+                    .restore(&rows, now(seconds)),
+                0
+            );
         }
         let before = Now {
             wall: UnixMillis(NOON.0 - day * 1_000),
             ..now(0)
         };
-        assert_eq!(start(0, 2, SyncMode::Gossip).replication.restore(&rows, before), 0);
+        assert_eq!(
+            start(0, 2, SyncMode::Gossip).replication.restore(&rows, before),
+            0
+        );
     }
 }

@@ -109,7 +109,11 @@ impl Leases {
             let state = match link {
                 None => LinkState::Unsupported,
                 // A CPU-starved node drops datagrams on any network, and reports that problem itself.
-                Some(link) if link.last_slow_frame_at().is_some_and(|at| now.monotonic < at + REPORT_DELAY) => {
+                Some(link)
+                    if link
+                        .last_slow_frame_at()
+                        .is_some_and(|at| now.monotonic < at + REPORT_DELAY) =>
+                {
                     LinkState::Healthy
                 }
                 Some(link) if link.suspected_for(now.monotonic) >= Some(REPORT_DELAY) => {

@@ -296,7 +296,8 @@ impl Leases {
             for (key, message) in std::mem::take(&mut self.peers.loopback_messages) {
                 self.handle_message(known, LOCAL, key, message, now);
             }
-            self.is_allocation_paused = now.monotonic < self.grants_resume_at || !self.stall_detector.is_running();
+            self.is_allocation_paused =
+                now.monotonic < self.grants_resume_at || !self.stall_detector.is_running();
             if self.is_allocation_paused {
                 break;
             }

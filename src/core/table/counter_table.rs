@@ -153,7 +153,9 @@ impl CounterTable {
             Some(CompanionKind::Ban) => self.ban_classes().record(window),
             Some(CompanionKind::BucketLevel) => self.level_classes().record(window),
             Some(CompanionKind::HoldGeneration) => {
-                self.companions.hold_generations_until.fetch_max(window.end.0, Relaxed);
+                self.companions
+                    .hold_generations_until
+                    .fetch_max(window.end.0, Relaxed);
             }
             _ => {}
         }

@@ -11,7 +11,7 @@ use weir_rules::{CompanionKind, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, W
 
 use super::counter_table::CounterTable;
 use super::storage::register_format::{
-    EPOCH_BITS, WindowLengthClass, TIME_BITS, TIME_MAX, VERSION_MAX, level_full_at,
+    EPOCH_BITS, TIME_BITS, TIME_MAX, VERSION_MAX, WindowLengthClass, level_full_at,
 };
 
 /// The bans of one rule in one window take at most the table's capacity divided by this.
@@ -114,7 +114,12 @@ impl Registers<'_> {
         let class = WindowLengthClass::covering(fill_time);
         self.write_level(class, full_at, false, now);
         if full_at > class.windows(now)[0].end {
-            self.write_level(WindowLengthClass::covering(full_at.since(now)), full_at, false, now);
+            self.write_level(
+                WindowLengthClass::covering(full_at.since(now)),
+                full_at,
+                false,
+                now,
+            );
         }
     }
 

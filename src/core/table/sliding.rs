@@ -54,11 +54,12 @@ pub(crate) fn carryover(
 fn carryover_discount(previous: WindowUsage, request: SlidingRequest, length: u64) -> u64 {
     // The time of the last hit is stored rounded down.
     let last_hit = previous.last_hit_ms + length / LAST_HIT_MAX;
-    let is_at_rate = previous.hits <= mul_div_ceil(request.limit, last_hit, length).saturating_add(request.cost);
+    let is_at_rate =
+        previous.hits <= mul_div_ceil(request.limit, last_hit, length).saturating_add(request.cost);
     if is_at_rate { request.cost } else { 0 }
 }
 
-/// ⌈hits · part / whole⌉
+/// Returns `hits * part / whole`, rounded up.
 fn mul_div_ceil(hits: u64, part: u64, whole: u64) -> u64 {
     match hits.checked_mul(part) {
         Some(product) => product.div_ceil(whole),
@@ -87,7 +88,12 @@ pub(crate) fn fits_at(limit: u64, hits: u64, usage: UsagePair, window: Window, n
 }
 
 /// Returns the earliest time in `window` at which [`carryover`] is at most `room`.
-fn carryover_fits_at(previous: WindowUsage, request: SlidingRequest, room: u64, window: Window) -> UnixMillis {
+fn carryover_fits_at(
+    previous: WindowUsage,
+    request: SlidingRequest,
+    room: u64,
+    window: Window,
+) -> UnixMillis {
     let length = length(window);
     let span = |hits: u64, of: u64| {
         let span = u128::from(hits) * u128::from(length) / u128::from(of.max(1));
@@ -106,7 +112,8 @@ fn carryover_fits_at(previous: WindowUsage, request: SlidingRequest, room: u64, 
         .saturating_sub(span(room, request.limit));
     UnixMillis(
         window.start.0
-            + time_to_decay(room).min(time_to_decay(room + carryover_discount(previous, request, length)).max(at_rate)),
+            + time_to_decay(room)
+                .min(time_to_decay(room + carryover_discount(previous, request, length)).max(at_rate)),
     )
 }
 

@@ -54,7 +54,7 @@ pub(super) struct TokenState {
     shortfalls: ArrayQueue<Shortfall>,
     /// The rows that were created before this replica had a share of their window.
     undecided_rows: ArrayQueue<RowRef>,
-    /// For windows that start after this time, `undecided` lists every row that was created without a share.
+    /// For windows that start after this time, `undecided_rows` lists every row that was created without a share.
     list_complete_after: AtomicU64,
 }
 
@@ -97,17 +97,17 @@ impl TokenState {
         }
     }
 
-    /// Records that a row of a window that starts at `start` lacks its share but is not in the `undecided` list.
+    /// Records that a row without a share is missing from `undecided_rows`. `start` is the start of its window.
     fn record_unlisted_row(&self, start: UnixMillis) {
         self.list_complete_after.fetch_max(start.0, SeqCst);
     }
 
-    /// Drains the rows that are in the `undecided` list now. Rows that are added meanwhile stay in it.
+    /// Drains the current contents of `undecided_rows`. Rows that are added meanwhile stay queued.
     fn take_undecided_rows(&self) -> impl Iterator<Item = RowRef> + '_ {
         (0..self.undecided_rows.len()).map_while(|_| self.undecided_rows.pop())
     }
 
-    /// Returns whether the `undecided` list included every row without a share of windows that start at `start`.
+    /// Returns whether `undecided_rows` included every row without a share, for windows that start at `start`.
     fn is_list_complete(&self, start: UnixMillis) -> bool {
         start.0 > self.list_complete_after.load(SeqCst)
     }

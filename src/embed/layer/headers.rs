@@ -37,7 +37,12 @@ impl HeaderWriter {
 
     pub(super) fn add(&self, decision: &Decision, map: &mut HeaderMap) {
         let limits = &self.limit_values;
-        headers::write_headers(decision, &self.names, self.settings, &mut HeaderMapSink { limits, map });
+        headers::write_headers(
+            decision,
+            &self.names,
+            self.settings,
+            &mut HeaderMapSink { limits, map },
+        );
     }
 }
 

@@ -116,7 +116,8 @@ pub(super) trait RejectionHandler<B> {
     fn handle(&self, rejection: &Rejection<'_>) -> Response<B>;
 }
 
-/// The default handler. A function would have to name the body type, which need not be `'static`.
+/// The default rejection handler, which sends an empty body. It is a struct because a function would have to name the body
+/// type, which need not be `'static`.
 #[derive(Clone)]
 pub(super) struct EmptyBody;
 

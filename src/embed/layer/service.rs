@@ -15,7 +15,7 @@ use weir_core::decide::{self, Charge};
 
 use super::charges::{ChargeExtractor, MissingKey};
 use super::headers::HeaderWriter;
-use super::rejection::{EmptyBody, RejectionHandler, Rejection};
+use super::rejection::{EmptyBody, Rejection, RejectionHandler};
 use crate::Decision;
 use crate::node::{DecisionAttempt, FinalDecision, Node};
 
@@ -199,7 +199,10 @@ impl<S> RateLimit<S> {
         let state = match self.layer.node.try_decide(&charges) {
             Err(_) => return undecided(StatusCode::SERVICE_UNAVAILABLE, "the rate limiter has stopped"),
             Ok(DecisionAttempt::Decided(verdict)) => {
-                if let Some(response) = self.layer.denial_response(&verdict.decision, &charges, &parts, handler) {
+                if let Some(response) =
+                    self.layer
+                        .denial_response(&verdict.decision, &charges, &parts, handler)
+                {
                     return rejected(response);
                 }
                 State::Admitted {
@@ -215,7 +218,9 @@ impl<S> RateLimit<S> {
                 let (policy, handler) = (Arc::clone(&self.layer), handler.clone());
                 let future = Box::pin(async move {
                     let mut verdict = policy.node.finish_decision(&charges, *wait).await;
-                    if let Some(response) = policy.denial_response(&verdict.decision, &charges, &parts, &handler) {
+                    if let Some(response) =
+                        policy.denial_response(&verdict.decision, &charges, &parts, &handler)
+                    {
                         return Ok(response);
                     }
                     let mut result = inner.call(Request::from_parts(parts, body)).await;

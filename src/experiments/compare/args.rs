@@ -120,7 +120,7 @@ pub(super) fn refill_time(limit: WindowLimit) -> Option<Duration> {
     Some(limit.period.nominal().mul_f64(periods))
 }
 
-/// Returns the most requests that wait for the slow upstream of a concurrency limit, if every node counts alone.
+/// Returns the peak number of requests at the slow upstream under a concurrency limit, assuming that nodes do not share counts.
 pub(super) fn in_flight_max(args: &CompareArgs) -> u64 {
     let seconds = args.response_time().unwrap_or_default().as_secs_f64();
     let seconds = if args.pattern == Pattern::Burst {

@@ -11,7 +11,7 @@ use crate::compare::measurement::{self, ModeResult};
 use crate::compare::progress::ProgressLine;
 use crate::compare::report;
 use crate::compare::report::summary::Comparison;
-use crate::compare::validation::{check, select_modes, ineffective_flags};
+use crate::compare::validation::{check, ineffective_flags, select_modes};
 use crate::local_cluster::wait_for_interrupt;
 
 /// Runs the comparison, and prints the result. All child processes have exited when this returns.

@@ -213,7 +213,8 @@ async fn measure(
     );
     // Requests are scheduled by the monotonic clock, but counted in wall-clock windows.
     let (wall_elapsed, monotonic_elapsed) = (wall_clock().since(first.start), begin.elapsed());
-    if !(monotonic_elapsed..=monotonic_elapsed + FIRST_REQUEST_DELAY + CLOCK_STEP_MAX).contains(&wall_elapsed) {
+    if !(monotonic_elapsed..=monotonic_elapsed + FIRST_REQUEST_DELAY + CLOCK_STEP_MAX).contains(&wall_elapsed)
+    {
         return Ok(None);
     }
     let after = upstream_requests(testbed.upstream.as_ref()).await?;
@@ -256,7 +257,9 @@ async fn measure(
         limited_ms: Percentiles::from_times(&mut details.latencies.limited),
         unlimited_ms: Percentiles::from_times(&mut details.latencies.unlimited),
         gossip_bytes_per_second: gossip_traffic::rate_per_second(&details.gossip, |sample| sample.bytes),
-        gossip_datagrams_per_second: gossip_traffic::rate_per_second(&details.gossip, |sample| sample.datagrams),
+        gossip_datagrams_per_second: gossip_traffic::rate_per_second(&details.gossip, |sample| {
+            sample.datagrams
+        }),
         convergence_ms: Percentiles::from_times(&mut details.convergence),
         faults: faults?,
         details,
@@ -287,9 +290,13 @@ async fn upstream_requests(upstream: Option<&Upstream>) -> anyhow::Result<Option
     }
 }
 
-/// Checks the clients' outcomes against the upstream's request count, and marks as many unanswered requests as admitted as
-/// reached the upstream. Returns the number of unanswered requests.
-fn reconcile_counts(exchanges: &mut [RequestRecord], arrived: Option<u64>, is_faulty: bool) -> anyhow::Result<u64> {
+/// Compares the clients' outcomes with the upstream's request count. Unanswered requests that reached the upstream are marked
+/// as admitted. Returns the number of unanswered requests.
+fn reconcile_counts(
+    exchanges: &mut [RequestRecord],
+    arrived: Option<u64>,
+    is_faulty: bool,
+) -> anyhow::Result<u64> {
     let failed = exchanges.iter().find_map(|one| match one.outcome {
         RequestOutcome::Failed(status) => Some((one.node, status)),
         _ => None,

@@ -89,7 +89,11 @@ impl Traffic {
                 // Each client sends one request to every node before the next client starts.
                 let round = u32::try_from(number / self.nodes).unwrap_or(u32::MAX);
                 let client = round % self.clients;
-                arrivals.push(Arrival { send_at: at, node, client });
+                arrivals.push(Arrival {
+                    send_at: at,
+                    node,
+                    client,
+                });
                 number += 1;
             }
             window = period.window_at(window.end);
@@ -204,7 +208,13 @@ mod tests {
         let arrivals = traffic(Pattern::Even, 2).arrivals(first, period);
         assert_eq!(arrivals.len(), 2000);
         let gaps = arrivals.windows(2).map(|pair| pair[1].send_at - pair[0].send_at);
-        assert!(gaps.min() == arrivals.windows(2).map(|pair| pair[1].send_at - pair[0].send_at).max());
+        assert!(
+            gaps.min()
+                == arrivals
+                    .windows(2)
+                    .map(|pair| pair[1].send_at - pair[0].send_at)
+                    .max()
+        );
         for client in 0..2 {
             for node in 0..3 {
                 let met = arrivals

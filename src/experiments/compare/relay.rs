@@ -70,7 +70,13 @@ impl Relay {
             let links = Arc::clone(&links);
             tasks.spawn(async move { links.forward_to(index, StdRng::seed_from_u64(seed)).await });
         }
-        Ok((Self { state: links, _tasks: tasks }, advertised))
+        Ok((
+            Self {
+                state: links,
+                _tasks: tasks,
+            },
+            advertised,
+        ))
     }
 
     /// Starts or ends a partition between the two halves of the nodes.
@@ -80,7 +86,11 @@ impl Relay {
 
     /// Returns the datagram counts so far.
     pub(crate) fn stats(&self) -> RelayStats {
-        let [forwarded, lost, blocked] = self.state.datagram_counts.each_ref().map(|count| count.load(Relaxed));
+        let [forwarded, lost, blocked] = self
+            .state
+            .datagram_counts
+            .each_ref()
+            .map(|count| count.load(Relaxed));
         RelayStats {
             forwarded,
             lost,

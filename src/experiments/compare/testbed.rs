@@ -47,7 +47,9 @@ impl Testbed {
                     .start_cluster(SyncMode::Gossip, &flags, &config, args)
                     .await?;
             }
-            ComparedMode::Redis | ComparedMode::AsItIs => testbed.start_redis_gateways(&upstream, args).await?,
+            ComparedMode::Redis | ComparedMode::AsItIs => {
+                testbed.start_redis_gateways(&upstream, args).await?
+            }
         }
         testbed.upstream = Some(slow.unwrap_or(upstream));
         Ok(testbed)

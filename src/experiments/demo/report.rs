@@ -32,7 +32,7 @@ pub(super) struct ModeResult {
 }
 
 impl ModeResult {
-    /// Creates the result of running `scene` on `nodes` nodes.
+    /// Creates the result of running `scenario` on `nodes` nodes.
     #[expect(clippy::cast_precision_loss, reason = "both counts are far below 2^52")]
     pub(super) fn new(scenario: &Scenario, nodes: u16, admitted: u64) -> Self {
         let limit = scenario.limit.limit.hits();
@@ -71,7 +71,7 @@ impl<W: Write> Report<W> {
         self.print_line("\nAll nodes have joined the cluster.")
     }
 
-    /// Prints the description of `scene` before its requests are sent.
+    /// Prints the description of `scenario` before its requests are sent.
     pub(super) fn print_intro(&mut self, scenario: &Scenario) -> io::Result<()> {
         let behavior = match scenario.mode {
             SyncMode::Local => "each node counts independently",

@@ -87,7 +87,7 @@ impl Upstream {
         Self::start_named(processes, "the upstream", Duration::ZERO).await
     }
 
-    /// Starts an upstream that responds after `delay`, under the process name `node_id`.
+    /// Starts an upstream that responds after `delay`, under the process name `name`.
     pub(crate) async fn start_named(
         processes: &mut Processes,
         name: &str,
@@ -105,7 +105,7 @@ impl Upstream {
         self.fetch_count("/_echo/count", "requests").await
     }
 
-    /// Returns the most requests of one client that it had in flight at once.
+    /// Returns the peak number of concurrent requests from any one client.
     pub(crate) async fn peak_in_flight(&self) -> anyhow::Result<u64> {
         self.fetch_count("/_echo/peak", "peak").await
     }

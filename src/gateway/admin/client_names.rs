@@ -7,7 +7,7 @@ use weir_admin::TierSelection;
 use weir_auth::Consumer;
 use weir_config::request::path::RequestPath;
 use weir_config::{Config, KnownClient, RuleSelector};
-use weir_core::clients::{parent_rule_name, has_service_key};
+use weir_core::clients::{has_service_key, parent_rule_name};
 use weir_core::{
     CountBy, FormEncoded, Identity, IdentityHasher, KeyHash, KeyPart, MissingPolicy, Rule, Selector,
 };

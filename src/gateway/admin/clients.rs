@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, rfc3339};
-use weir_admin::{AdminError, ClientAdmin, ReportCompleteness, Node as _, TierSelection};
+use weir_admin::{AdminError, ClientAdmin, Node as _, ReportCompleteness, TierSelection};
 use weir_cluster::SurveyReply;
-use weir_core::clients::{ClientId, OverrideKind, PeerReply, SurveyQuery, family_id, parent_rule_name, tier_id};
+use weir_core::clients::{
+    ClientId, OverrideKind, PeerReply, SurveyQuery, family_id, parent_rule_name, tier_id,
+};
 use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
 use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, Period, Rule, Window};

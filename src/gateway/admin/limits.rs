@@ -72,7 +72,9 @@ impl NodeParts {
             } else {
                 RuleSource::Configuration
             },
-            since: Some(rfc3339(set.map_or(self.reload_stats.loaded_at(), |change| change.at))),
+            since: Some(rfc3339(
+                set.map_or(self.reload_stats.loaded_at(), |change| change.at),
+            )),
             from: change
                 .filter(|change| mode == SyncMode::Bounded && self.is_change_pending(rule, change))
                 .and_then(|change| change.from.map(rfc3339)),
@@ -81,7 +83,9 @@ impl NodeParts {
                 by_node: change.by.to_string(),
                 configured: configured.map_or_else(Vec::new, |rule| window_strings(&rule.windows)),
             }),
-            unaware: change.map_or_else(Vec::new, |change| peers_without_change(&members, &rule.name, change)),
+            unaware: change.map_or_else(Vec::new, |change| {
+                peers_without_change(&members, &rule.name, change)
+            }),
             shadow: rule.options.shadow,
             until: set.and_then(|change| change.until.map(rfc3339)),
         }
@@ -167,7 +171,8 @@ impl NodeParts {
 
     fn validate_windows(&self, rule: &Rule, windows: &[String]) -> Result<Windows, AdminError> {
         let config = self.config.load();
-        let checked = config.check_limit_change(rule, windows, &self.limiter.live_windows(), self.limiter.mode());
+        let checked =
+            config.check_limit_change(rule, windows, &self.limiter.live_windows(), self.limiter.mode());
         checked.map_err(AdminError::Invalid)
     }
 

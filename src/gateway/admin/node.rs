@@ -264,7 +264,8 @@ impl NodeParts {
         let superseded = self.cluster.superseded();
         let lacks_rules = !self.has_rules();
         let (proxy, cluster) = (&self.proxy_metrics, &self.cluster);
-        let lacks_keys = !joining && !lacks_rules && self.signing_key_wait.must_wait(proxy, cluster, &self.monitor);
+        let lacks_keys =
+            !joining && !lacks_rules && self.signing_key_wait.must_wait(proxy, cluster, &self.monitor);
         [
             joining.then_some("waiting for the initial counter sync with peers"),
             superseded.then_some("a newer process is running with the same node ID"),

@@ -112,7 +112,8 @@ impl KubernetesState {
 
     fn merge_with(&self, file: Arc<Config>) -> Result<Config, ConfigErrors> {
         let (config, translated) = (Config::clone(&file), self.translated_config.load_full());
-        self.pending_reload.store(Some(Arc::new((file, translated.is_some()))));
+        self.pending_reload
+            .store(Some(Arc::new((file, translated.is_some()))));
         let Some(translated) = translated else {
             return Ok(config);
         };

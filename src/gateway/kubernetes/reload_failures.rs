@@ -1,4 +1,4 @@
-//! Conditions of this node that would make the proxy reject the configuration from Kubernetes resources.
+//! Tracks local conditions, such as ports in use, that make the proxy reject a configuration from Kubernetes resources.
 //!
 //! The proxy accepts a configuration only as a whole. Each condition is therefore passed to the translation, which confines it
 //! to the affected resources.

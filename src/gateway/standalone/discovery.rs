@@ -23,9 +23,11 @@ const EARLY_ROUNDS: (usize, Duration) = (120, Duration::from_millis(500));
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of rounds for which a replica with another gossip key stays reported, because not every round reaches it.
 const KEY_MISMATCH_ROUNDS: u32 = 6;
-/// A replica that answers discovery for this long without becoming a peer is reported. Exceeds the default drain delay.
+/// The time after which a replica is reported as unreachable if it answers discovery calls but has not become a peer. Exceeds
+/// the default drain delay.
 const PEER_JOIN_TIMEOUT: Duration = Duration::from_secs(15);
-/// A replica without peers whose Service is silent for this long is reported. A pod usually becomes ready sooner.
+/// The time without a reply from the Service after which a replica without peers reports a problem. A pod usually becomes ready
+/// sooner.
 const SERVICE_SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the replicas behind the first candidate that leads to this deployment.

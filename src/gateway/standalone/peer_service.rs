@@ -168,9 +168,10 @@ mod tests {
      {
         let previous = [reply("10.0.0.2:7946", "")];
         let without_grpc = [BOTH_SERVICES[0], ("local", "metrics", 9090)];
-        for (pod_name, services, is_accepted) in
-            [("ratelimit-0", BOTH_SERVICES, true), ("local-0", without_grpc, false)]
-        {
+        for (pod_name, services, is_accepted) in [
+            ("ratelimit-0", BOTH_SERVICES, true),
+            ("local-0", without_grpc, false),
+        ] {
             let search = search(pod_name, &services).await;
             // Both keep the cluster ID, so that they can join those replicas.
             assert_eq!(search.custom_workload_name(), None);

@@ -87,7 +87,11 @@ impl Pod {
             }
             _ => None,
         };
-        names.iter().filter_map(service).take(SERVICE_CANDIDATES_MAX).collect()
+        names
+            .iter()
+            .filter_map(service)
+            .take(SERVICE_CANDIDATES_MAX)
+            .collect()
     }
 
     /// Returns whether the environment lists `service`.
@@ -106,7 +110,10 @@ impl Pod {
         }
         // The `grpc` port of any other Service may belong to an application, of which this container is a sidecar.
         let named = format!("{prefix}_SERVICE_PORT_GRPC");
-        let (_, port) = self.environment.iter().find(|(name, _)| name.starts_with(&named))?;
+        let (_, port) = self
+            .environment
+            .iter()
+            .find(|(name, _)| name.starts_with(&named))?;
         service.contains("limit").then(|| format!("{service}:{port}"))
     }
 }
@@ -209,6 +216,9 @@ pub(super) mod tests {
             "ip-10-244-1-5.ec2.internal.",
         ];
         let pod = pod("rls-0", &[("metrics", "http", 9090)]);
-        assert_eq!(pod.services_from_dns(&names.map(str::to_owned), 8081), ["quota:8081"]);
+        assert_eq!(
+            pod.services_from_dns(&names.map(str::to_owned), 8081),
+            ["quota:8081"]
+        );
     }
 }

@@ -73,7 +73,9 @@ fn row<S>(metric: &Metric<S>) -> String {
 }
 
 fn path() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(PAGE_PATH)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../..")
+        .join(PAGE_PATH)
 }
 
 fn read() -> String {

@@ -178,7 +178,10 @@ impl Servers {
         if name.is_fqdn() || name.is_localhost() {
             return vec![absolute];
         }
-        let domains = self.search_domains.iter().filter(|domain| domain.num_labels() > 0);
+        let domains = self
+            .search_domains
+            .iter()
+            .filter(|domain| domain.num_labels() > 0);
         let mut names: Vec<_> = domains
             .filter_map(|domain| name.clone().append_domain(domain).ok())
             .collect();

@@ -109,8 +109,16 @@ async fn the_next_server_is_asked_only_if_the_first_is_silent_fails_or_refuses()
             Code(ResponseCode::NXDomain),
             &nothing,
         ),
-        (Code(ResponseCode::ServFail), Code(ResponseCode::ServFail), PUBLIC_IP),
-        (Code(ResponseCode::Refused), Code(ResponseCode::Refused), PUBLIC_IP),
+        (
+            Code(ResponseCode::ServFail),
+            Code(ResponseCode::ServFail),
+            PUBLIC_IP,
+        ),
+        (
+            Code(ResponseCode::Refused),
+            Code(ResponseCode::Refused),
+            PUBLIC_IP,
+        ),
         (Silence, Silence, PUBLIC_IP),
     ] {
         let (first, _) = server(move |_, kind| if kind == RecordType::A { v4 } else { v6 }).await;

@@ -14,7 +14,9 @@ const BASE64_PREFIX: &str = "base64:";
 /// Translates the JWT credentials of `consumer` into token issuers.
 pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
     let nested = consumer.record.records("jwt_secrets");
-    let all = nested.iter().chain(consumer_records(&model.jwt_issuers, consumer));
+    let all = nested
+        .iter()
+        .chain(consumer_records(&model.jwt_issuers, consumer));
     all.filter_map(|record| issuer(model, record, notes)).collect()
 }
 

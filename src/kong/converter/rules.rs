@@ -16,7 +16,11 @@ type LimitedTraffic<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
 
 /// Adds the traffic that `plugins` limit on `drafts` to `covered`. Returns `false` if all of it was already covered. All
 /// `plugins` apply to the same consumers.
-fn add_coverage<'s>(covered: &mut LimitedTraffic<'s>, plugins: &[&Plugin<'_>], drafts: &[&'s RouteDraft]) -> bool {
+fn add_coverage<'s>(
+    covered: &mut LimitedTraffic<'s>,
+    plugins: &[&Plugin<'_>],
+    drafts: &[&'s RouteDraft],
+) -> bool {
     let everybody = Scope::default().consumer_and_group();
     let audience = plugins
         .first()
@@ -116,7 +120,12 @@ impl<'a> Converter<'_, 'a> {
 
     /// Sets the scope of the `rule` for `plugins`. Returns `false` if it matches no route, or if more specific limits cover all
     /// of its requests.
-    fn put_scope<'s>(&'s self, plugins: &[&Plugin<'_>], covered: &mut LimitedTraffic<'s>, rule: &mut Item) -> bool {
+    fn put_scope<'s>(
+        &'s self,
+        plugins: &[&Plugin<'_>],
+        covered: &mut LimitedTraffic<'s>,
+        rule: &mut Item,
+    ) -> bool {
         let is_matched = |draft: &&RouteDraft| plugins.iter().any(|plugin| self.applies_to(plugin, draft));
         let matched: Vec<_> = self.route_drafts.iter().filter(is_matched).collect();
         let problem = if matched.is_empty() {

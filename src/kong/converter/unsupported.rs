@@ -3,7 +3,7 @@
 use weir_config::Origin;
 
 use super::context::Converter;
-use crate::model::{LIMIT_PLUGINS, Scope, PluginSupport, support};
+use crate::model::{LIMIT_PLUGINS, PluginSupport, Scope, support};
 use crate::routes::{RequestHandling, RouteDraft, path_template};
 use crate::upstreams::ServiceTarget;
 
@@ -102,9 +102,10 @@ impl<'m> Converter<'m, '_> {
                 self.diagnostics.warn(at, problem, instead);
             }
             match part {
-                PluginSupport::SafeToOmit => self
-                    .diagnostics
-                    .warn(at, unsupported(), "requests are forwarded without it"),
+                PluginSupport::SafeToOmit => {
+                    self.diagnostics
+                        .warn(at, unsupported(), "requests are forwarded without it")
+                }
                 PluginSupport::Observer => {
                     let instead = match kind {
                         "prometheus" => "Weir exposes differently named metrics at /metrics on the admin API",
@@ -116,7 +117,9 @@ impl<'m> Converter<'m, '_> {
                     };
                     self.diagnostics.warn_harmless(at, unsupported(), instead);
                 }
-                PluginSupport::Converted if plugin.scope.is_consumer_scoped() && !LIMIT_PLUGINS.contains(&kind) => {
+                PluginSupport::Converted
+                    if plugin.scope.is_consumer_scoped() && !LIMIT_PLUGINS.contains(&kind) =>
+                {
                     let problem = format!("`{kind}` is not supported per consumer");
                     self.diagnostics.warn(at, problem, "the plugin is skipped");
                 }

@@ -139,7 +139,7 @@ fn parse_list(text: &str) -> Option<Value> {
     Some(parsed.value).filter(|value| matches!(value, Value::List(_)))
 }
 
-/// Sets the origin of everything in `lookup_value` to `origin`.
+/// Sets the origin of everything in `value` to `origin`.
 fn with_origin(origin: &Origin, value: Value) -> Value {
     let moved = |node: Node| Node {
         value: with_origin(origin, node.value),
@@ -225,7 +225,10 @@ pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
     let mut otherwise = "";
     for found in VARIABLE_PATTERN.captures_iter(text) {
         let (name, remedy) = parse_variable(&found);
-        let (placeholder, name) = (format!("`{}`", sanitize_for_message(&found[0])), format!("`{name}`"));
+        let (placeholder, name) = (
+            format!("`{}`", sanitize_for_message(&found[0])),
+            format!("`{name}`"),
+        );
         if !names.contains(&name) {
             placeholders.push(placeholder);
             names.push(name);

@@ -217,7 +217,10 @@ impl<'a> Record<'a> {
             "true" | "yes" | "on" | "y" => Some(true),
             "false" | "no" | "off" | "n" => Some(false),
             _ => {
-                let problem = format!("invalid value `{}`: expected `true` or `false`", sanitize_for_message(text));
+                let problem = format!(
+                    "invalid value `{}`: expected `true` or `false`",
+                    sanitize_for_message(text)
+                );
                 self.error(key, problem, "");
                 None
             }
@@ -241,7 +244,8 @@ impl<'a> Record<'a> {
             Value::Scalar(text) if unresolved_error(text).is_some() => {
                 let (problem, remedy) = unresolved_error(text).unwrap_or_default();
                 let at = node.at(self.location.child(key).path);
-                self.diagnostics.warn(&at, problem, format!("{instead}: {remedy}"));
+                self.diagnostics
+                    .warn(&at, problem, format!("{instead}: {remedy}"));
                 None
             }
             _ => self.scalar(node, &self.location_of(key)),

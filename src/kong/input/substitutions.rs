@@ -204,9 +204,9 @@ impl Substitutions {
         &names(referenced) - &names(needed)
     }
 
-    /// Reports the variables that do not remain references, and returns all findings. `on_error` receives the location, problem
-    /// and remedy for each value that must not be written: a vault secret, or the dummy value of a variable that `variables`
-    /// lacks.
+    /// Reports the variables that were inlined instead of referenced, and returns all findings. Calls `on_error` with the
+    /// location, problem and remedy for each value that must not be written: a vault secret, or the dummy value of an unset
+    /// variable.
     pub(crate) fn finish(
         &self,
         variables: Variables<'_>,

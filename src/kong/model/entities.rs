@@ -253,7 +253,10 @@ impl<'a> Model<'a> {
             match shared.child(name) {
                 Some(defaults) => config = config.with_defaults(&defaults),
                 None => {
-                    let problem = format!("`{}` is not defined in `_plugin_configs`", sanitize_for_message(name));
+                    let problem = format!(
+                        "`{}` is not defined in `_plugin_configs`",
+                        sanitize_for_message(name)
+                    );
                     record.error("_config", problem, "define it, or correct the name");
                 }
             }
@@ -306,7 +309,11 @@ pub(super) fn resolve_index<'e, 'a: 'e>(
     let reference = record.reference(key)?;
     let found = entities.into_iter().position(|entity| entity.matches(reference));
     if found.is_none() {
-        let problem = format!("unknown {} `{}`", key.replace('_', " "), sanitize_for_message(reference));
+        let problem = format!(
+            "unknown {} `{}`",
+            key.replace('_', " "),
+            sanitize_for_message(reference)
+        );
         let remedy = "correct the name or add the entity, and merge partial files first";
         record.error(key, problem, remedy);
     }

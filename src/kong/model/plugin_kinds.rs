@@ -97,7 +97,9 @@ pub(crate) fn support(plugin: &Plugin<'_>) -> PluginSupport {
     let kind = plugin.kind;
     match kind {
         _ if CONVERTED_PLUGINS.contains(&kind) || LIMIT_PLUGINS.contains(&kind) => PluginSupport::Converted,
-        _ if ACCESS_PLUGINS.contains(&kind) || AUTH_PLUGINS.contains(&kind) => PluginSupport::ConvertedAccessControl,
+        _ if ACCESS_PLUGINS.contains(&kind) || AUTH_PLUGINS.contains(&kind) => {
+            PluginSupport::ConvertedAccessControl
+        }
         _ if OBSERVER_PLUGINS.contains(&kind) => PluginSupport::Observer,
         _ if HARMLESS_PLUGINS.contains(&kind) => PluginSupport::SafeToOmit,
         _ if RESPONDER_PLUGINS.contains(&kind) => PluginSupport::Responder,

@@ -185,7 +185,11 @@ fn anonymous_name<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -
     };
     let name = model.consumers[index].name;
     if let Some(plugin) = blocking_plugin(model, index) {
-        let problem = format!("`{}` may deny access to consumer `{}`", plugin.kind, sanitize_for_message(name));
+        let problem = format!(
+            "`{}` may deny access to consumer `{}`",
+            plugin.kind,
+            sanitize_for_message(name)
+        );
         config.warn("anonymous", problem, "unauthenticated requests get 401");
         return None;
     }

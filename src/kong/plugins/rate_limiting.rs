@@ -178,7 +178,9 @@ fn put_count_by(
             format!("header:{}", header.unwrap_or_default())
         }
         other => {
-            let subject = path.map_or(sanitize_for_message(other), |path| format!("{} {}", sanitize_for_message(other), sanitize_for_message(path)));
+            let subject = path.map_or(sanitize_for_message(other), |path| {
+                format!("{} {}", sanitize_for_message(other), sanitize_for_message(path))
+            });
             let problem = format!("counting by `{subject}` is not supported");
             config.warn(key, problem, "requests are counted by IP address");
             "ip".to_owned()

@@ -32,7 +32,10 @@ fn user_agents(plugin: &Plugin<'_>) -> Option<Item> {
             .into_iter()
             .partition(|pattern| AgentPattern::try_new(pattern).is_ok());
         for pattern in unknown {
-            let problem = format!("unsupported regular expression `{}`", sanitize_for_message(pattern));
+            let problem = format!(
+                "unsupported regular expression `{}`",
+                sanitize_for_message(pattern)
+            );
             config.warn(key, problem, "the pattern is skipped");
         }
         item.put_texts(key, known);

@@ -38,7 +38,10 @@ struct Change<'a> {
 pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static str, Item)> {
     let config = &plugin.config;
     if let Some(method) = config.text("http_method") {
-        let problem = format!("changing the method to {} is not supported", sanitize_for_message(method));
+        let problem = format!(
+            "changing the method to {} is not supported",
+            sanitize_for_message(method)
+        );
         config.warn("http_method", problem, "the method is unchanged");
     }
     let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
@@ -167,7 +170,11 @@ fn changes<'a>(
 }
 
 /// Returns the header `changes` that Weir supports, and reports the others.
-fn supported_changes<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &Diagnostics) -> Vec<Change<'a>> {
+fn supported_changes<'a>(
+    config: &Record<'_>,
+    changes: Vec<Change<'a>>,
+    notes: &Diagnostics,
+) -> Vec<Change<'a>> {
     let is_valid = |change: &Change<'_>| {
         let problem = match change.kind {
             "rename" => {
@@ -184,7 +191,10 @@ fn supported_changes<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &
 }
 
 fn report_template(record: &Record<'_>, name: &str, notes: &Diagnostics) {
-    let problem = format!("unsupported template in the value of `{}`", sanitize_for_message(name));
+    let problem = format!(
+        "unsupported template in the value of `{}`",
+        sanitize_for_message(name)
+    );
     notes.warn(&record.location, problem, "this transformation is skipped");
 }
 
@@ -193,7 +203,7 @@ fn is_same_header(one: &str, other: &str) -> bool {
     one.eq_ignore_ascii_case(other)
 }
 
-/// Builds the section with the combined `changes` of each name. `is_duplicate` compares two names.
+/// Builds the section with the combined `changes` of each name. `is_same` compares two names.
 fn section(
     config: &Record<'_>,
     changes: &[Change<'_>],

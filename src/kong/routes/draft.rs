@@ -15,8 +15,8 @@ use crate::section::OptionalKeys as _;
 /// The maximum number of matches in all routes. Ordering them takes quadratic time.
 const MATCHES_MAX: usize = 5_000;
 
-/// One of the Weir routes that a Kong route becomes: for its plain paths, its regex paths, its HTTPS redirect or its closed
-/// requests.
+/// One of the Weir routes generated from a Kong route. Plain paths, regex paths, the HTTPS redirect and rejected requests each
+/// get their own.
 pub(crate) struct RouteDraft {
     /// The index of the Kong route.
     pub(crate) kong_route: usize,
@@ -105,7 +105,11 @@ fn split_route(
         });
     };
     if !closed.is_empty() {
-        add(names.unique(&format!("{name}-closed")), RequestHandling::Reject, closed);
+        add(
+            names.unique(&format!("{name}-closed")),
+            RequestHandling::Reject,
+            closed,
+        );
     }
     if prefixes.is_empty() && patterns.is_empty() {
         return drafts;
@@ -117,7 +121,11 @@ fn split_route(
         };
         let matches = prefixes.iter().chain(&patterns).map(plain).collect();
         let http_name = names.unique(&format!("{name}-http"));
-        add(http_name, RequestHandling::RedirectToHttps(status.unwrap_or(426)), matches);
+        add(
+            http_name,
+            RequestHandling::RedirectToHttps(status.unwrap_or(426)),
+            matches,
+        );
     }
     let transformer = model.plugin_for("request-transformer", route);
     if patterns.len() > 1 && transformer.is_some_and(has_path_template) {
@@ -144,7 +152,11 @@ fn split_route(
         (true, false, false) => {
             let regex_name = names.unique(&format!("{name}-regex"));
             add(name, prefix_handling, prefixes);
-            add(regex_name, RequestHandling::StripRegex(regexes(&patterns)), patterns);
+            add(
+                regex_name,
+                RequestHandling::StripRegex(regexes(&patterns)),
+                patterns,
+            );
         }
     }
     drafts

@@ -9,7 +9,7 @@ pub(crate) struct Comparison {
     pub(crate) value: String,
 }
 
-/// Parses `string` into a conjunction of lists of alternatives. Returns `None` for any other form of expression.
+/// Parses `text` into a conjunction of lists of alternatives. Returns `None` for any other form of expression.
 pub(crate) fn parse(text: &str) -> Option<Vec<Vec<Comparison>>> {
     let mut parser = Parser { rest: text };
     let mut all = Vec::new();

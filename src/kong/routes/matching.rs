@@ -88,12 +88,15 @@ impl MatchLists {
 }
 
 impl Conditions {
-    /// Returns the open and the closed matches: one per path, with Kong's rank.
+    /// Returns the matches to serve and the matches to reject: one per path, with Kong's rank.
     pub(crate) fn matches(&self) -> (Vec<Matcher>, Vec<Matcher>) {
         let pattern = Path::Regex(String::new());
         let open = self.paths.iter().map(|path| self.matcher(path, path));
         // Closed prefixes replace regular expressions, so they rank like them.
-        let closed = self.rejected_paths.iter().map(|path| self.matcher(path, &pattern));
+        let closed = self
+            .rejected_paths
+            .iter()
+            .map(|path| self.matcher(path, &pattern));
         if self.rejects_all {
             (Vec::new(), open.chain(closed).collect())
         } else {
@@ -104,7 +107,8 @@ impl Conditions {
     /// Builds the match for `path`, with the rank that the path `ranked_as` would have.
     fn matcher(&self, path: &Path, ranked_as: &Path) -> Matcher {
         let is_plain = |host: &Host| matches!(host, Host::Exact(_));
-        let hosts = u64::from(!self.hosts.is_empty() && self.hosts.iter().all(is_plain)) * EXACT_HOSTS_RANK_BIT;
+        let hosts =
+            u64::from(!self.hosts.is_empty() && self.hosts.iter().all(is_plain)) * EXACT_HOSTS_RANK_BIT;
         let headers = (self.headers.len() as u64).min(255) << 52;
         let path_rank = match ranked_as {
             Path::Regex(_) => REGEX_RANK_BIT | (self.regex_priority & 0xffff_ffff) << 19,
@@ -200,7 +204,10 @@ impl MatchReader<'_> {
         let is_known = |(_, pattern): &(String, Secret)| Pattern::try_new(&pattern.text).is_ok();
         let (mut headers, unknown): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_known);
         for (name, _) in &unknown {
-            let problem = format!("unsupported regular expression for header `{}`", sanitize_for_message(name));
+            let problem = format!(
+                "unsupported regular expression for header `{}`",
+                sanitize_for_message(name)
+            );
             self.report_unsupported(record, "headers", problem);
             is_closed = true;
         }
@@ -270,7 +277,10 @@ impl MatchReader<'_> {
                 push_unique(&mut paths, Path::Regex(pattern.clone()));
                 continue;
             };
-            let problem = format!("unsupported regular expression `{}`: {error}", sanitize_for_message(text));
+            let problem = format!(
+                "unsupported regular expression `{}`: {error}",
+                sanitize_for_message(text)
+            );
             let instead = if self.is_protected {
                 let beginning = literal_prefix(pattern);
                 let instead = format!(
@@ -316,7 +326,10 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
         let text = text.to_ascii_lowercase();
         let is_at_an_end = !text.trim_start_matches('*').trim_end_matches('*').contains('*');
         if !is_at_an_end {
-            let problem = format!("host `{}` has a wildcard in the middle", sanitize_for_message(&text));
+            let problem = format!(
+                "host `{}` has a wildcard in the middle",
+                sanitize_for_message(&text)
+            );
             let remedy = "put the wildcard at the start or end, as Kong requires";
             notes.error(at, problem, remedy);
         }
@@ -325,7 +338,10 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
             None => (text.clone(), None),
         };
         if let Some(port) = port {
-            let problem = format!("matching by port ({}) is not supported", sanitize_for_message(port));
+            let problem = format!(
+                "matching by port ({}) is not supported",
+                sanitize_for_message(port)
+            );
             notes.warn(at, problem, "the route matches the host on any port");
         }
         if let Some(end) = host.strip_prefix('*') {

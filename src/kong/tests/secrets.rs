@@ -186,7 +186,10 @@ fn a_variable_that_holds_a_whole_header_is_replaced_by_one_for_its_value() {
         assert!(!conversion.yaml.contains("hush"), "{}", conversion.yaml);
         assert!(format!("{:?}", conversion.findings).contains("set `AUTH_VALUE`"));
         let derived = environment(&[("AUTH_VALUE", "Bearer hush")]);
-        assert_eq!(config_from_yaml(&conversion.yaml, &derived), config_from_kong(&kong, &original));
+        assert_eq!(
+            config_from_yaml(&conversion.yaml, &derived),
+            config_from_kong(&kong, &original)
+        );
     }
 }
 

@@ -112,7 +112,10 @@ fn statuses(unhealthy: &Record<'_>, default: &[u16]) -> BTreeSet<u16> {
 fn healthy_ranges(failed: &BTreeSet<u16>) -> Vec<String> {
     let mut ranges = Vec::new();
     let mut first = *FINAL_STATUSES.start();
-    let ends = failed.iter().copied().filter(|status| FINAL_STATUSES.contains(status));
+    let ends = failed
+        .iter()
+        .copied()
+        .filter(|status| FINAL_STATUSES.contains(status));
     for end in ends.chain([FINAL_STATUSES.end() + 1]) {
         match end - first {
             0 => {}
@@ -142,7 +145,10 @@ mod tests {
     #[test]
     fn a_check_passes_unless_its_status_counts_against_the_server() {
         let of = |failed: &[u16]| healthy_ranges(&failed.iter().copied().collect());
-        assert_eq!(of(&ACTIVE_FAILURE_STATUSES), ["200-403", "405-428", "430-499", "506-599"]);
+        assert_eq!(
+            of(&ACTIVE_FAILURE_STATUSES),
+            ["200-403", "405-428", "430-499", "506-599"]
+        );
         assert_eq!(of(&[200, 202, 599, 999]), ["201", "203-598"]);
         assert_eq!(of(&[]), ["200-599"]);
     }

@@ -10,8 +10,8 @@ use crate::resources::spec::core::{Endpoint, EndpointSlice, Service, ServicePort
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec};
 use crate::resources::{Kind, Lenient, Name, Objects};
 
-/// Returns the sorted addresses behind each Service target of the routes, and behind the `active` targets, which a configuration that
-/// is still being served may use. These are the ready pods or, if there are none, the terminating pods that still serve.
+/// Returns the sorted addresses of each Service target that is used by a route or listed in `active` (the targets of
+/// configurations still being served). Uses the ready pods or, if there are none, the terminating pods that still serve.
 #[must_use]
 pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<String, Vec<SocketAddr>> {
     let mut referenced = referenced_ports(objects);

@@ -11,7 +11,9 @@ use weir_config::document::Item;
 use super::timeouts::{DEFAULT_TIMEOUT, TIMEOUT_MAX};
 use super::tls_policy::BackendTls;
 use crate::document::section_of;
-use crate::resources::{CertificateLoader, Kind, Name, Problem, Reference, split_list, unsupported, prefixed_annotations};
+use crate::resources::{
+    CertificateLoader, Kind, Name, Problem, Reference, prefixed_annotations, split_list, unsupported,
+};
 
 pub(crate) const ANNOTATION_PREFIX: &str = "konghq.com/";
 
@@ -55,8 +57,9 @@ impl ServiceSettings {
             "http" | "ws" | "grpc" => {}
             "https" | "wss" | "grpcs" => settings.tls = Some(tls(service, annotations, keychain)?),
             _ => {
-                let message =
-                    format!("`{ANNOTATION_PREFIX}protocol: {protocol}` of Service `{service}` is not supported");
+                let message = format!(
+                    "`{ANNOTATION_PREFIX}protocol: {protocol}` of Service `{service}` is not supported"
+                );
                 return Err(Problem::new("UnsupportedProtocol", message));
             }
         }
@@ -67,7 +70,9 @@ impl ServiceSettings {
         match key {
             "path" if value.starts_with('/') => value.trim_end_matches('/').clone_into(&mut self.path_prefix),
             "host-header" => self.host = Some(value.to_owned()),
-            "connect-timeout" => self.connect_timeout_ms = self.parse_number(key, value, 1, CONNECT_TIMEOUT_MS_MAX),
+            "connect-timeout" => {
+                self.connect_timeout_ms = self.parse_number(key, value, 1, CONNECT_TIMEOUT_MS_MAX)
+            }
             "read-timeout" => self.read_timeout_ms = self.parse_number(key, value, 1, READ_TIMEOUT_MS_MAX),
             // One timeout covers both directions, so its default must not undercut this one. `read-timeout` is read first.
             "write-timeout"
@@ -86,12 +91,12 @@ impl ServiceSettings {
             | "tls-verify"
             | "ca-certificates-secrets"
             | "ca-certificates-configmaps" => {}
-            "path" => self
-                .notes
-                .push(format!("`{ANNOTATION_PREFIX}path` must start with `/`; it is ignored")),
-            _ => self
-                .notes
-                .push(format!("`{ANNOTATION_PREFIX}{key}` is not supported; it is ignored")),
+            "path" => self.notes.push(format!(
+                "`{ANNOTATION_PREFIX}path` must start with `/`; it is ignored"
+            )),
+            _ => self.notes.push(format!(
+                "`{ANNOTATION_PREFIX}{key}` is not supported; it is ignored"
+            )),
         }
     }
 

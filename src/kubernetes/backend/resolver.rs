@@ -7,7 +7,7 @@ use super::tls_policy::{BackendTls, TlsPolicies};
 use super::upstream::{Upstream, UpstreamOptions};
 use crate::resources::spec::core::{Service, ServicePort};
 use crate::resources::spec::route::BackendRef;
-use crate::resources::{Hostname, CertificateLoader, Kind, Name, Problem};
+use crate::resources::{CertificateLoader, Hostname, Kind, Name, Problem};
 
 /// Resolves the backend references of routes.
 #[derive(Clone, Copy)]

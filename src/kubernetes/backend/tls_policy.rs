@@ -6,7 +6,7 @@ use weir_config::Origin;
 use weir_config::document::Item;
 
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
-use crate::resources::{Certificate, Hostname, CertificateLoader, Kind, Name, Object, Problem};
+use crate::resources::{Certificate, CertificateLoader, Hostname, Kind, Name, Object, Problem};
 
 /// The TLS settings for connections to a backend.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -40,7 +40,8 @@ impl UpstreamOptions {
     fn name_suffix(&self) -> String {
         let parts = [
             self.tls_label.as_ref().map(|transport| format!("_{transport}")),
-            self.connect_timeout_secs.map(|seconds| format!("_connect{seconds}")),
+            self.connect_timeout_secs
+                .map(|seconds| format!("_connect{seconds}")),
             self.idle_timeout_secs.map(|seconds| format!("_idle{seconds}")),
             self.hash_by
                 .as_ref()

@@ -90,8 +90,11 @@ impl Input {
             }
         }
         let subject = subject.unwrap_or_default();
-        self.warnings
-            .extend(parsed.duplicate_key_warning.map(|text| format!("{subject}{text}")));
+        self.warnings.extend(
+            parsed
+                .duplicate_key_warning
+                .map(|text| format!("{subject}{text}")),
+        );
     }
 }
 

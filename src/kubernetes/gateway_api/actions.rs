@@ -56,7 +56,13 @@ impl Action {
                 format!("a rule supports at most {BACKENDS_MAX} backends and {MIRRORS_MAX} mirrors");
             return Err(unsupported(message));
         }
-        let has = |key| action.filters.forward_settings.iter().any(|(known, _)| *known == key);
+        let has = |key| {
+            action
+                .filters
+                .forward_settings
+                .iter()
+                .any(|(known, _)| *known == key)
+        };
         if action.filters.redirect.is_some() && has("rewrite") {
             let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";
             return Err(incompatible_filters(message.to_owned()));
@@ -95,7 +101,9 @@ impl Action {
                 filters.forward_settings.push(("rewrite", rewrite));
             }
         } else if let ("CORS", Some(spec)) = (&*filter.r#type, &filter.cors) {
-            filters.common_settings.push(("cors", filters::cors(spec, origin)));
+            filters
+                .common_settings
+                .push(("cors", filters::cors(spec, origin)));
         } else if let ("RequestMirror", Some(spec)) = (&*filter.r#type, &filter.request_mirror) {
             let share = filters::mirror_fraction(spec)?;
             let upstream = context.upstream(&spec.backend_ref, unresolved);

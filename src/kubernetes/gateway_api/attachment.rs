@@ -86,7 +86,8 @@ fn select_listeners(
         )
     })?;
     remaining.retain(|(_, listener)| {
-        listener.route_kinds.contains(&route.kind) && listener.allowed_namespaces.allows(namespace, name, objects)
+        listener.route_kinds.contains(&route.kind)
+            && listener.allowed_namespaces.allows(namespace, name, objects)
     });
     require_nonempty(&remaining, "NotAllowedByListeners", || {
         format!("no listener allows {kind} resources from namespace `{namespace}`")

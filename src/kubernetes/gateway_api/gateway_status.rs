@@ -136,7 +136,11 @@ pub(crate) fn gateway_statuses(
 }
 
 /// Returns the conditions of the `ListenerSet` at `index` in `gateway`, and whether it is accepted.
-fn listener_set_conditions(gateway: &Gateway<'_>, index: usize, service: &ServiceState) -> (Vec<Condition>, bool) {
+fn listener_set_conditions(
+    gateway: &Gateway<'_>,
+    index: usize,
+    service: &ServiceState,
+) -> (Vec<Condition>, bool) {
     let listeners = gateway.listeners_of(Some(index)).map(|(_, listener)| listener);
     let (served, rejected): (Vec<_>, Vec<_>) = listeners.partition(|listener| is_served(listener, service));
     let invalid = invalid_listeners(&rejected);
@@ -171,7 +175,9 @@ fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: 
         None if !rejected.is_empty() => Condition::new_true("Accepted", invalid()),
         None => Condition::new("Accepted", None),
     };
-    let unresolved = listeners.iter().find(|listener| listener.unresolved_ref.is_some());
+    let unresolved = listeners
+        .iter()
+        .find(|listener| listener.unresolved_ref.is_some());
     let unresolved = unresolved.map(|listener| {
         let message = format!("listener `{}` has an unresolved reference", listener.name);
         Problem::new("ListenersNotResolved", message)
@@ -208,7 +214,10 @@ fn listener_conditions(listener: &Listener, service: &ServiceState) -> Vec<Condi
     let accepted = problem.or(unavailable.as_ref());
     let invalid = Problem::new("Invalid", "the listener is invalid; see its other conditions");
     // The conformance suite expects the conflict as the reason, but only in a ListenerSet.
-    let conflict = listener.conflict.as_ref().filter(|_| listener.set_index.is_some());
+    let conflict = listener
+        .conflict
+        .as_ref()
+        .filter(|_| listener.set_index.is_some());
     let unserved = Some(&invalid).filter(|_| !is_served(listener, service));
     let mut conditions = vec![
         Condition::new("Accepted", accepted),

@@ -14,7 +14,7 @@ pub(crate) struct Gateway<'o> {
     pub(crate) object: Object<'o, GatewaySpec>,
     /// The `controllerName` of the Gateway's class.
     pub(crate) controller: String,
-    /// The Gateway's own listeners, followed by those of its `sets`.
+    /// The Gateway's own listeners, followed by those of its `listener_sets`.
     pub(crate) listeners: Vec<Listener>,
     pub(crate) listener_sets: Vec<ListenerSet<'o>>,
     /// The certificate that the Gateway presents to TLS backends, if it specifies one.

@@ -10,7 +10,7 @@ use weir_config::maxima;
 use super::gateways::Gateway;
 use super::listeners::{Listener, Namespaces, listeners};
 use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
-use crate::resources::{GATEWAY_API_GROUP, CertificateLoader, Kind, Lenient, Name, Object, Objects, Problem};
+use crate::resources::{CertificateLoader, GATEWAY_API_GROUP, Kind, Lenient, Name, Object, Objects, Problem};
 
 /// The maximum number of listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
 const LISTENERS_MAX: usize = 1_000;
@@ -110,7 +110,9 @@ fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) ->
     }
     // A listener keeps its hostname while its certificate is missing, so that no later set can take it over.
     let holds_port = |other: &&Listener| {
-        other.port == port && other.protocol.is_some() && (other.set_index.is_none() || other.conflict.is_none())
+        other.port == port
+            && other.protocol.is_some()
+            && (other.set_index.is_none() || other.conflict.is_none())
     };
     let mut others = earlier.iter().filter(holds_port);
     if others.clone().any(|other| other.protocol != listener.protocol) {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::resources::spec::gateway::{self, ClientValidation, GatewaySpec, LabelSelector};
 use crate::resources::{
-    Certificate, GATEWAY_API_GROUP, Hostname, CertificateLoader, Kind, Lenient, Name, Object, Objects, Problem, origin,
-    unsupported,
+    Certificate, CertificateLoader, GATEWAY_API_GROUP, Hostname, Kind, Lenient, Name, Object, Objects,
+    Problem, origin, unsupported,
 };
 
 /// The kinds of routes that can be attached.
@@ -188,7 +188,7 @@ fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation>
     tls.validation.as_ref()
 }
 
-/// Returns the CA certificates that `client_validation` references, as PEM.
+/// Returns the CA certificates that `validation` references, as PEM.
 ///
 /// # Errors
 /// The mode is unsupported or no CA certificate is valid. The listener is then not accepted, because it would admit all clients

@@ -10,7 +10,7 @@ use super::gateways::{Gateway, INGRESS_GATEWAY};
 use crate::options::Options;
 use crate::report::UnenforcedSet;
 use crate::resources::spec::core::{LoadBalancerIngress, Service};
-use crate::resources::{Kind, Name, ObjectKey, Objects, shorten_to_label, matches_wildcard, with_hash};
+use crate::resources::{Kind, Name, ObjectKey, Objects, matches_wildcard, shorten_to_label, with_hash};
 
 /// The pod ports available to Gateways: above Weir's own ports, and below Linux's ephemeral range.
 const POD_PORTS: RangeInclusive<u16> = 10_000..=32_767;
@@ -191,7 +191,10 @@ fn is_allowed_metadata_key(key: &str, options: &Options) -> bool {
 }
 
 /// A message about the annotations and labels of `gateway` that its Service does not get.
-pub(crate) fn ignored_metadata_warning(gateway: &Gateway<'_>, options: &Options) -> Option<(ObjectKey, String)> {
+pub(crate) fn ignored_metadata_warning(
+    gateway: &Gateway<'_>,
+    options: &Options,
+) -> Option<(ObjectKey, String)> {
     let infrastructure = &gateway.object.spec.infrastructure;
     let annotations = infrastructure.annotations.iter();
     let annotations = annotations.filter(|(key, value)| options.service_annotations.get(*key) != Some(value));

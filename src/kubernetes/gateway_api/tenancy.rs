@@ -83,9 +83,13 @@ pub(crate) fn reserve_hosts(
                 let listeners = attachment.listeners.iter().flatten();
                 let listeners = listeners.map(|index| &gateways[attachment.gateway_index].listeners[*index]);
                 let served = listeners.filter_map(|listener| written.intersection(&listener.hostname));
-                hosts.extend(
-                    served.map(|host| (attachment.gateway_index, host.clone(), tenancy.tenant(host, namespace))),
-                );
+                hosts.extend(served.map(|host| {
+                    (
+                        attachment.gateway_index,
+                        host.clone(),
+                        tenancy.tenant(host, namespace),
+                    )
+                }));
             }
             let conflict = hosts.iter().find_map(|(gateway, host, tenant)| {
                 Some((host, owners[*gateway].other_owner(host, tenant)?))

@@ -51,7 +51,10 @@ impl Classes {
                 None => drop(by_name.remove(&class.name.name)),
             }
         }
-        Self { by_name, default_controller: default }
+        Self {
+            by_name,
+            default_controller: default,
+        }
     }
 
     /// Returns the controller whose behavior applies to `class`, or `None` if Weir does not adopt it.

@@ -93,8 +93,8 @@ impl<'i> Hosts<'i> {
         hosts
     }
 
-    /// Whether an Ingress with the host `name` cancels the redirect that `ingress` has from it. A newer Ingress of another namespace
-    /// does not.
+    /// Whether another Ingress serves the host `name`, which disables the redirect of `ingress` from that host. Newer Ingresses
+    /// of other namespaces do not count.
     pub(crate) fn cancels_redirect(&self, ingress: &Ingress<'_>, name: &str) -> bool {
         let tenant = self.tenancy.tenant_by_name(name, &ingress.object.name.namespace);
         let mut hosts = self.by_name.get(name).into_iter().flat_map(BTreeMap::values);
@@ -267,7 +267,9 @@ impl<'i> HostSettings<'i> {
         }
         self.age_rank.get_or_insert(ingress.age_rank);
         for path in paths {
-            self.path_owners.entry(path_owner_key(path)).or_insert((ingress, path));
+            self.path_owners
+                .entry(path_owner_key(path))
+                .or_insert((ingress, path));
         }
         if ingress.object.spec.default_backend.is_some() {
             self.default_backend_owner.get_or_insert(ingress.object.name);
@@ -279,8 +281,10 @@ impl<'i> HostSettings<'i> {
         self.has_catch_all |= ingress.object.spec.default_backend.is_some()
             || paths.iter().any(|one| is_root(one) && one.path_type != "Exact");
         self.passthrough.add(ingress, paths);
-        self.has_regex_paths |=
-            options.uses_regex || paths.iter().any(|path| options.rewrite_target_for(path).is_some());
+        self.has_regex_paths |= options.uses_regex
+            || paths
+                .iter()
+                .any(|path| options.rewrite_target_for(path).is_some());
         self.has_tls |= ingress.has_tls_for(name);
         self.tls_age_rank = self.tls_age_rank.or(self.has_tls.then_some(ingress.age_rank));
         self.may_redirect |= self.has_tls || options.is_https_forced;
@@ -297,14 +301,21 @@ impl<'i> HostSettings<'i> {
         path: Option<&'i IngressPath>,
     ) -> Option<&'i Name> {
         let owner = match path {
-            Some(path) => self.path_owners.get(&path_owner_key(path)).and_then(|(owner, owner_path)| {
-                // In other classes, the route table resolves equal paths, which may differ in their conditions.
-                let would_expose = owner_path.path_type != path.path_type && owner.may_restrict_access();
-                (ingress.options.is_nginx || would_expose).then_some(owner.object.name)
-            }),
+            Some(path) => self
+                .path_owners
+                .get(&path_owner_key(path))
+                .and_then(|(owner, owner_path)| {
+                    // In other classes, the route table resolves equal paths, which may differ in their conditions.
+                    let would_expose = owner_path.path_type != path.path_type && owner.may_restrict_access();
+                    (ingress.options.is_nginx || would_expose).then_some(owner.object.name)
+                }),
             None => {
-                let root = self.path_owners.get(&("/", false)).map(|(owner, _)| owner.object.name);
-                root.or(self.default_backend_owner).filter(|_| ingress.options.is_nginx)
+                let root = self
+                    .path_owners
+                    .get(&("/", false))
+                    .map(|(owner, _)| owner.object.name);
+                root.or(self.default_backend_owner)
+                    .filter(|_| ingress.options.is_nginx)
             }
         };
         owner.filter(|owner| *owner != ingress.object.name)
@@ -326,7 +337,8 @@ impl<'i> HostSettings<'i> {
     /// ranks higher. Returns whether any other path ranks between the two.
     pub(crate) fn needs_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
         let (options, path) = (&ingress.options, &*one.path);
-        let is_plain = one.path_type == "Prefix" && !options.uses_regex && options.rewrite_target_for(one).is_none();
+        let is_plain =
+            one.path_type == "Prefix" && !options.uses_regex && options.rewrite_target_for(one).is_none();
         if !(options.is_nginx && self.has_regex_paths && is_plain) || path.ends_with('/') {
             return false;
         }
@@ -347,7 +359,10 @@ impl<'i> HostSettings<'i> {
     /// Whether `ingress` must answer the requests that match no path. nginx never passes them on to a wildcard or catch-all host.
     pub(crate) fn is_fallback(&self, ingress: &Ingress<'_>, name: &str) -> bool {
         let is_needed = !name.is_empty() || self.app_root.is_some() || ingress.options.redirect.is_some();
-        ingress.options.is_nginx && is_needed && !self.has_catch_all && self.oldest_ingress == Some(ingress.object.name)
+        ingress.options.is_nginx
+            && is_needed
+            && !self.has_catch_all
+            && self.oldest_ingress == Some(ingress.object.name)
     }
 
     /// Returns the canary Ingress for `path`, with its entry for that path.

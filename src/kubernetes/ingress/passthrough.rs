@@ -26,9 +26,9 @@ impl<'i> Passthrough<'i> {
         let name = ingress.object.name;
         self.is_requested |= ingress.options.is_passthrough;
         self.owner = self.owner.or(paths.iter().any(is_root).then_some(name));
-        self.fallback_ingress = self
-            .fallback_ingress
-            .or(ingress.object.spec.default_backend.as_ref().map(|_| name));
+        self.fallback_ingress =
+            self.fallback_ingress
+                .or(ingress.object.spec.default_backend.as_ref().map(|_| name));
         self.ingresses.push(ingress);
     }
 
@@ -51,7 +51,10 @@ impl<'i> Passthrough<'i> {
                 "the older Ingress `{prior_owner}` shares the host from another namespace"
             ));
         }
-        let owner = self.owner.or(self.fallback_ingress).ok_or("the host has no path `/`")?;
+        let owner = self
+            .owner
+            .or(self.fallback_ingress)
+            .ok_or("the host has no path `/`")?;
         for ingress in &self.ingresses {
             let name = ingress.object.name;
             if name.namespace != owner.namespace {

@@ -65,7 +65,7 @@ impl Ingress<'_> {
     }
 }
 
-/// ingress-nginx neither redirects nor authenticates paths with this prefix.
+/// The path prefix of ACME challenges, which ingress-nginx neither redirects nor authenticates.
 pub(crate) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
 
 pub(crate) fn is_root(path: &IngressPath) -> bool {

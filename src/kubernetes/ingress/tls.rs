@@ -9,7 +9,7 @@ use super::ingresses::Ingresses;
 use super::resource::Ingress;
 use crate::gateway_api::{HostOwners, Tenancy};
 use crate::report::Diagnostics;
-use crate::resources::{Certificate, Hostname, CertificateLoader, Kind, Name};
+use crate::resources::{Certificate, CertificateLoader, Hostname, Kind, Name};
 
 impl Ingresses<'_> {
     /// Returns the default certificate, which must come first, and the certificates that the Ingresses name. Warns about TLS

@@ -126,8 +126,8 @@ impl Consumers {
         self.consumers.is_empty() && self.groups.is_empty()
     }
 
-    /// Whether the reference from the consumer or group `caller` restricts `plugin` to that caller on the routes of
-    /// `namespace`.
+    /// Whether `plugin` applies only to the consumer or group `caller` on the routes of `namespace`, because `caller`
+    /// references it.
     fn is_scoped_by(&self, caller: &ObjectKey, plugin: &ObjectKey, namespace: &str) -> bool {
         self.scopable_plugins.contains(plugin) && caller.1.namespace == namespace
     }
@@ -250,7 +250,11 @@ fn consumer_item(
     put_unless_empty(&mut item, "groups", Item::texts(origin, groups));
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     let key = (Kind::KongConsumer, object.name.clone());
-    let lacks = |scope_key, name: &str| consumers.with_missing_plugin.contains(&(scope_key, name.to_owned()));
+    let lacks = |scope_key, name: &str| {
+        consumers
+            .with_missing_plugin
+            .contains(&(scope_key, name.to_owned()))
+    };
     // The reasons why the consumer must not authenticate.
     let mut blockers = Vec::new();
     if lacks("consumer", object.spec.name()) || groups.iter().any(|group| lacks("consumer_group", group)) {

@@ -98,8 +98,8 @@ impl KongConfig {
             let key = origin_key(&finding.origin)?;
             // These findings about limits are informational: a limit that is overridden, or that counts only admitted requests.
             let is_note = !finding.key.contains(".config.") || finding.key.ends_with(".disable_penalty");
-            let is_gap =
-                (plugins.is_restricting(&key) || closing.contains(&key)) && !(plugins.is_rate_limit(&key) && is_note);
+            let is_gap = (plugins.is_restricting(&key) || closing.contains(&key))
+                && !(plugins.is_rate_limit(&key) && is_note);
             is_gap.then(|| (key, error_message(finding)))
         });
         let partial = plugins.dropped_settings.iter();
@@ -114,7 +114,10 @@ impl KongConfig {
         let mut closed = Item::section(&Origin::Nowhere);
         closed.put("respond", section_of(&Origin::Nowhere, &[("status", &503)]));
         self.plugin_set_settings = vec![closed; builder.plugin_sets.len()];
-        if let (Some(plain), None) = (self.plugin_set_settings.first_mut(), builder.plugins.global().next()) {
+        if let (Some(plain), None) = (
+            self.plugin_set_settings.first_mut(),
+            builder.plugins.global().next(),
+        ) {
             *plain = Item::section(&Origin::Nowhere);
         }
         let message = format!(
@@ -173,7 +176,10 @@ impl KongConfig {
                 let index = *by_name.entry(text(&item, "name")).or_insert(self.rules.len());
                 match self.rules.get_mut(index) {
                     Some(existing) => existing.plugin_sets.extend(classes),
-                    None => self.rules.push(LimitRule { item, plugin_sets: classes }),
+                    None => self.rules.push(LimitRule {
+                        item,
+                        plugin_sets: classes,
+                    }),
                 }
             }
         }
@@ -187,7 +193,9 @@ impl KongConfig {
 
     /// Returns the route settings of the plugin set at index `class`, if it has any.
     pub(crate) fn route_settings(&self, class: usize) -> Option<&Item> {
-        self.plugin_set_settings.get(class).filter(|settings| !settings.is_empty())
+        self.plugin_set_settings
+            .get(class)
+            .filter(|settings| !settings.is_empty())
     }
 
     /// Whether routes with the plugin set at index `class` require authentication.
@@ -201,7 +209,11 @@ impl KongConfig {
     /// Returns the rate limit rules. `names` maps each plugin set to the names of its proxy routes.
     pub(crate) fn to_rules(&self, names: &BTreeMap<usize, Vec<&str>>) -> Vec<Item> {
         let rules = self.rules.iter().filter_map(|rule| {
-            let routes = rule.plugin_sets.iter().filter_map(|class| names.get(class)).flatten();
+            let routes = rule
+                .plugin_sets
+                .iter()
+                .filter_map(|class| names.get(class))
+                .flatten();
             let routes: Vec<_> = routes.collect();
             let mut item = rule.item.clone();
             item.put("route", Item::texts(rule.item.origin(), routes.iter()));

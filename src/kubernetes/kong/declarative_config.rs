@@ -112,8 +112,11 @@ impl KongFileBuilder<'_> {
             .into_iter()
             .chain(shared.into_iter().filter(|key| self.plugins.is_restricting(key)))
         {
-            let is_unpaired =
-                |namespace: &str| !self.plugin_namespaces.contains(&(key.clone(), namespace.to_owned()));
+            let is_unpaired = |namespace: &str| {
+                !self
+                    .plugin_namespaces
+                    .contains(&(key.clone(), namespace.to_owned()))
+            };
             for caller in self.consumers.referrers(key, is_unpaired, invalid) {
                 // A conflict would invalidate the plugin for the routes too.
                 if taken.insert((self.plugins.kind(key), caller.clone())) || !attached.contains(key) {

@@ -26,8 +26,8 @@ pub(super) struct PluginSet {
 }
 
 impl PluginSet {
-    /// Returns a message for each pair of limiting or access control plugins with the same type and level, of which only one
-    /// can run. A conflict between access control plugins sets `rejects_all`.
+    /// Returns a message for each conflict: two rate limiting or access control plugins with the same type and level. Only one
+    /// of them can run. A conflict between access control plugins sets `rejects_all`.
     pub(super) fn check_conflicts(&mut self, plugins: &Plugins, consumers: &Consumers) -> Vec<String> {
         let mut messages = Vec::new();
         let none = BTreeMap::new();

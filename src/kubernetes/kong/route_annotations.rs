@@ -10,7 +10,7 @@ use weir_config::{Origin, Pattern};
 
 use super::service_annotations;
 use crate::document::section_of;
-use crate::resources::{Hostname, Kind, split_list, unsupported, prefixed_annotations};
+use crate::resources::{Hostname, Kind, prefixed_annotations, split_list, unsupported};
 use crate::route_model::{Action, Match, Path, Route, Rule, ValueMatch};
 use crate::validation::dry_run;
 

@@ -27,8 +27,9 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
         return;
     };
     if !wanted.is_empty() {
-        let message =
-            format!("the Services of a rule must have the same `{ANNOTATION_PREFIX}path` and `{ANNOTATION_PREFIX}host-header`");
+        let message = format!(
+            "the Services of a rule must have the same `{ANNOTATION_PREFIX}path` and `{ANNOTATION_PREFIX}host-header`"
+        );
         return rule.reject(unsupported(message));
     }
     if !path.is_empty() {
@@ -42,14 +43,19 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
     match host {
         _ if preserves_host || has_host => {}
         Some(host) => filters.rewrite(origin).set("host", host),
-        None => filters.forward_settings.push(("preserve_host", Item::text(origin, false))),
+        None => filters
+            .forward_settings
+            .push(("preserve_host", Item::text(origin, false))),
     }
 }
 
 /// Prepends `base` to the path that the rule would otherwise forward.
 fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
     let filters = &mut rule.action.filters;
-    let strips = filters.forward_settings.iter().any(|(key, _)| *key == "strip_prefix");
+    let strips = filters
+        .forward_settings
+        .iter()
+        .any(|(key, _)| *key == "strip_prefix");
     filters.forward_settings.retain(|(key, _)| *key != "strip_prefix");
     let rewrite = filters.rewrite(origin);
     let text = |rewrite: &Item, key| text_at(rewrite, key).map(str::to_owned);

@@ -77,7 +77,9 @@ impl<'o> LimitPolicies<'o> {
     pub(crate) fn for_listener(&self, gateway: &Name, listener: &Listener) -> BTreeSet<PolicyTargetId> {
         let section = self.for_target(Kind::Gateway, gateway, Some(&listener.name));
         let whole = self.for_target(Kind::Gateway, gateway, None);
-        whole.chain(section.filter(|_| listener.set_index.is_none())).collect()
+        whole
+            .chain(section.filter(|_| listener.set_index.is_none()))
+            .collect()
     }
 
     /// Whether a policy that can reject a request targets the Ingress `route`, one of its paths or one of its Services.

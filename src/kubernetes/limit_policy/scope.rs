@@ -71,7 +71,9 @@ impl LimitPolicies<'_> {
         let mut scopes = BTreeMap::<(usize, usize), RuleScope>::new();
         let mut effects = PolicyEffects::default();
         for one in &table.routes {
-            let Some((route, rule)) = one.source_rule else { continue };
+            let Some((route, rule)) = one.source_rule else {
+                continue;
+            };
             let (route, label) = (&routes[route], &*routes[route].rules[rule].label);
             let has_auth = requires_auth(one);
             let attached = self.policies_for(one, route, label);
@@ -110,8 +112,8 @@ impl LimitPolicies<'_> {
         (scopes, effects)
     }
 
-    /// Returns the level and targets by which each policy applies to the proxy route `one`. Service policies are scoped by
-    /// upstream, and are included only because they replace defaults.
+    /// Returns the policies that apply to the proxy route `one`, each with its target level and target indexes. Service
+    /// policies apply per upstream, and are included only because they replace default rules.
     fn policies_for(
         &self,
         one: &ProxyRoute<'_>,

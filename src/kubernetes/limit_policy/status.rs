@@ -139,7 +139,11 @@ fn target_problem(target: &PolicyTarget, namespace: &str, objects: &Objects) -> 
 }
 
 /// Returns a problem if `target` is a Gateway of another controller.
-fn foreign_gateway_problem(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'_>]) -> Option<Problem> {
+fn foreign_gateway_problem(
+    target: &PolicyTarget,
+    namespace: &str,
+    gateways: &[Gateway<'_>],
+) -> Option<Problem> {
     let name = Name::new(namespace, &*target.name);
     let is_own = gateways.iter().any(|gateway| *gateway.object.name == name);
     (target_kind(target) == Some(Kind::Gateway) && !is_own).then(|| {

@@ -133,7 +133,10 @@ impl CertificateLoader<'_> {
     }
 
     /// Loads the CA certificates and the client certificate from a `proxy-ssl-secret` of ingress-nginx. Both are optional.
-    pub(crate) fn proxy_ssl_secret(self, name: &Name) -> Result<(Option<String>, Option<Certificate>), Problem> {
+    pub(crate) fn proxy_ssl_secret(
+        self,
+        name: &Name,
+    ) -> Result<(Option<String>, Option<Certificate>), Problem> {
         if self.objects.is_assumed_valid(Kind::Secret, name) {
             return Ok((Some("assumed.crt".to_owned()), None));
         }

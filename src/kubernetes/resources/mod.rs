@@ -27,11 +27,13 @@ pub(crate) use hostname::Hostname;
 pub(crate) use kind::{GATEWAY_API_GROUP, WEIR_GROUP};
 pub use kind::{Kind, Resource};
 pub use manifest::{Json, Manifest};
-pub(crate) use names::{shorten_to_label, has_name_characters, is_alphanumeric_or, matches_wildcard, with_hash};
+pub(crate) use names::{
+    has_name_characters, is_alphanumeric_or, matches_wildcard, shorten_to_label, with_hash,
+};
 pub use objects::{Name, Objects};
 pub(crate) use objects::{ObjectKey, origin, origin_key};
 pub(crate) use parse::{
-    Lenient, Metadata, Object, Reference, array_items, parse_error_prefix, split_list, prefixed_annotations,
+    Lenient, Metadata, Object, Reference, array_items, parse_error_prefix, prefixed_annotations, split_list,
 };
 pub(crate) use problem::{Problem, unsupported};
 pub(crate) use reference_grants::Grants;

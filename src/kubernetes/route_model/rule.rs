@@ -115,7 +115,8 @@ impl Action {
         backends.chain(self.mirrors.iter_mut().map(|(upstream, _)| upstream))
     }
 
-    /// Returns [`Self::upstreams`] and the authentication service, to which a Service's policies and plugins do not attach.
+    /// Returns [`Self::upstreams`] plus the upstream of the authentication service. Service policies and plugins do not apply
+    /// to the latter.
     pub(crate) fn all_upstreams(&self) -> impl Iterator<Item = &Upstream> {
         self.upstreams()
             .chain(self.external_auth.as_deref().map(|(service, _)| service))
@@ -132,7 +133,11 @@ impl Action {
 
     /// Returns the regular expression of the path rewrite or redirect, if there is one.
     pub(crate) fn path_pattern(&self) -> Option<&str> {
-        let rewrite = self.filters.forward_settings.iter().find(|(key, _)| *key == "rewrite");
+        let rewrite = self
+            .filters
+            .forward_settings
+            .iter()
+            .find(|(key, _)| *key == "rewrite");
         let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
         text_at(redirect.or(rewrite.map(|(_, item)| item))?, "regex")
     }

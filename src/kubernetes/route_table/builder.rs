@@ -171,7 +171,8 @@ fn variants(
                     match_indexes: matches.clone(),
                     port: needs_port.then_some(socket.port),
                     limit_policies: limits,
-                    client_cert_gateway: (needs_client && socket.has_client_certificate).then_some(socket.gateway_index),
+                    client_cert_gateway: (needs_client && socket.has_client_certificate)
+                        .then_some(socket.gateway_index),
                     uses_listener_tls: may_follow_tls && socket.has_tls,
                 };
                 variants.entry(variant).or_default().push(socket.name.clone());
@@ -216,7 +217,10 @@ fn proxy_route<'r>(
     if number > 0 {
         name.push_str(&format!("_{number}"));
     }
-    let matches = variant.match_indexes.iter().filter_map(|at| rule.matches.get(*at));
+    let matches = variant
+        .match_indexes
+        .iter()
+        .filter_map(|at| rule.matches.get(*at));
     ProxyRoute {
         counter_key: (key != name).then_some(key),
         name,

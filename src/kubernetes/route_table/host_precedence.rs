@@ -12,8 +12,8 @@ use crate::route_model::{Action, Match, Route, Rule};
 /// The highest priority of a match.
 const PRIORITY_MAX: usize = 10_000;
 
-/// The precedence of a host: by the listener's hostname, then by the route's. A wildcard for one label precedes one for any
-/// depth. The route's rank on the host breaks ties.
+/// The sort key of a host. It compares the listener's hostname, then the route's hostname, with single-label wildcards before
+/// multi-label ones. The route's rank on the host breaks ties.
 type HostPrecedence = ((usize, usize), (usize, usize), (bool, usize));
 
 /// The assignment of the hosts on one Gateway port to routes.
@@ -92,8 +92,10 @@ impl HostClaims {
         let mut free = BTreeMap::<_, Vec<_>>::new();
         for (host, priority) in self.hosts_by_route.get(&route).into_iter().flatten() {
             let matches = rule.matches.iter().enumerate();
-            let matches =
-                matches.filter(|(_, one)| self.claimed_matches.insert((*priority, host.clone(), (*one).clone())));
+            let matches = matches.filter(|(_, one)| {
+                self.claimed_matches
+                    .insert((*priority, host.clone(), (*one).clone()))
+            });
             let matches: Vec<_> = matches.map(|(index, _)| index).collect();
             if !matches.is_empty() {
                 let is_any = *host == Hostname::Any;
@@ -135,9 +137,9 @@ impl HostClaims {
     }
 }
 
-/// Returns the priority of each level, or nothing if the proxy's own host order suffices. Priorities are needed if routes of one host
-/// have different tiers, or if a listener narrows different route hostnames to the same host, where the longer hostname still takes
-/// precedence.
+/// Maps each host precedence to a match priority. The map is empty if the proxy's own host order suffices. Priorities are
+/// needed if the routes of one host have different ranks, or if a listener narrows different route hostnames to the same host,
+/// because the longer hostname still takes precedence.
 fn priorities(
     levels: &BTreeMap<usize, BTreeMap<Hostname, HostPrecedence>>,
     closed: &BTreeMap<Hostname, HostPrecedence>,

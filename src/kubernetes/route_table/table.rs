@@ -66,8 +66,8 @@ pub(crate) struct ProxyRoute<'r> {
 }
 
 impl RouteTable<'_> {
-    /// Makes the unprotected Ingress paths of a host return 503 if a path of a `restricted` Ingress on that host was omitted,
-    /// because they would get its requests. Returns the reasons, by route index and rule index.
+    /// Makes a host's unprotected Ingress paths return 503 if a path of a `restricted` Ingress on that host was omitted. They
+    /// would otherwise receive that path's requests. Returns the reasons, by route index and rule index.
     pub(crate) fn close_exposed_paths(
         &mut self,
         routes: &[Route<'_>],

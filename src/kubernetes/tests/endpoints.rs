@@ -74,7 +74,13 @@ fn terminating_pods_are_used_only_if_no_other_is_ready() {
     };
     let route = "- {kind: GRPCRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}";
     let mut cluster = Cluster::new(&(slice(true) + route));
-    assert_eq!(pod_addresses(&cluster)["service:infra/one:8080"], ["10.0.0.1:3000"]);
+    assert_eq!(
+        pod_addresses(&cluster)["service:infra/one:8080"],
+        ["10.0.0.1:3000"]
+    );
     cluster.put(&slice(false));
-    assert_eq!(pod_addresses(&cluster)["service:infra/one:8080"], ["10.0.0.2:3000"]);
+    assert_eq!(
+        pod_addresses(&cluster)["service:infra/one:8080"],
+        ["10.0.0.2:3000"]
+    );
 }

@@ -442,7 +442,8 @@ fn assert_valid_config(cluster: &Cluster, context: &str) {
     assert!(answer.configuration.is_some(), "{context}: {:?}", answer.notes);
 }
 
-/// Panics unless docs/from-ingress-nginx.md has the `table` of the file `source`. Writes it if `WEIR_WRITE_REFERENCE` is set.
+/// Asserts that docs/from-ingress-nginx.md contains `table`, which is generated from the file `source`. Updates the document if
+/// `WEIR_WRITE_REFERENCE` is set.
 pub(crate) fn assert_docs_table(source: &str, table: &str) {
     /// Several tests rewrite the page.
     static PAGE: std::sync::Mutex<()> = std::sync::Mutex::new(());

@@ -21,7 +21,13 @@ fn timeout_seconds(cluster: &Cluster) -> [u64; 2] {
         .iter()
         .find(|one| one.name == forward.upstream)
         .unwrap();
-    let seconds = |time: Duration| if time.is_zero() { NO_TIMEOUT } else { time.as_secs() };
+    let seconds = |time: Duration| {
+        if time.is_zero() {
+            NO_TIMEOUT
+        } else {
+            time.as_secs()
+        }
+    };
     let total = forward
         .total_timeout
         .or(upstream.total_timeout)

@@ -18,7 +18,7 @@ use crate::kong;
 use crate::limit_policy::LimitPolicies;
 use crate::options::Options;
 use crate::report::{Diagnostics, Event, Status, StatusCollector, Unenforced, UnenforcedSet};
-use crate::resources::{Grants, CertificateLoader, Kind, Name, Objects, origin_key, unsupported};
+use crate::resources::{CertificateLoader, Grants, Kind, Name, Objects, origin_key, unsupported};
 use crate::route_model::Route;
 use crate::route_table::{self, ProxyRoute};
 use crate::validation::{Rejection, dry_run, repair, rule_names};
@@ -148,7 +148,12 @@ fn run_pipeline(
     }));
     let rules = rule_names::make_unique(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
-        let mut document = table.to_document(&gateways, &kong_config, |route| effects.closes_route(route), options);
+        let mut document = table.to_document(
+            &gateways,
+            &kong_config,
+            |route| effects.closes_route(route),
+            options,
+        );
         let all_routes = sections.iter().filter(|(key, _)| *key == "all_routes");
         put_all(&mut document, common.entries());
         put_all(&mut document, all_routes.map(|(key, item)| (*key, item)));
@@ -199,7 +204,12 @@ fn run_pipeline(
     }
     collector.extend(policies.statuses(&routes, &attachments, &gateways, options));
     collector.extend(limits.statuses((&effects, &diagnostics.unenforced), &gateways, objects, options));
-    let kong_statuses = kong::statuses(&kong_config.object_problems, &diagnostics.unenforced, objects, options);
+    let kong_statuses = kong::statuses(
+        &kong_config.object_problems,
+        &diagnostics.unenforced,
+        objects,
+        options,
+    );
     collector.extend(kong_statuses);
     // After the statuses: a missing target does not affect the conditions of the other targets.
     limits.report_targets(objects, &mut diagnostics.unenforced);

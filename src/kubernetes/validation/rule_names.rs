@@ -9,9 +9,11 @@ use crate::options::Options;
 use crate::report::UnenforcedSet;
 use crate::resources::{Objects, origin_key, with_hash};
 
-/// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set. Counters are keyed by rule name,
-/// so the configuration file, and then the older object, keeps a contested name. The other rule gets a suffix, and so does one whose
-/// runtime override conflicts with it. The result is sorted oldest first, so that an excess of rules affects only the newest.
+/// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set.
+///
+/// Counters are keyed by rule name, so on a conflict the configuration file keeps the name, or else the older object. The other
+/// rule gets a suffix. A rule that conflicts with its runtime override gets one too. The result is sorted oldest first, so that
+/// an excess of rules affects only the newest.
 pub(crate) fn make_unique(
     mut rules: Vec<Item>,
     objects: &Objects,

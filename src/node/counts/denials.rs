@@ -34,7 +34,7 @@ struct RuleDenials {
     shadow_denials: AtomicU64,
     /// The last minute, counted from the Unix epoch, in which the shadow rule would have denied a request.
     last_shadow_minute: AtomicU64,
-    /// The time of the last denial for lack of capacity, in Unix milliseconds.
+    /// The time of the last denial because there was no capacity to track the key, in Unix milliseconds.
     last_overflow_ms: AtomicU64,
 }
 

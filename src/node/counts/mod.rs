@@ -1,4 +1,5 @@
-//! Counts the decisions of an entry point, in total and for each rule.
+//! Counts rate limit decisions, in total and for each rule. Each entry point (the proxy, the rate limit service or an embedding
+//! application) has its own counts.
 //!
 //! - `rules`: records the outcome of a request.
 //! - `sharded`: counters that are sharded by worker.
@@ -32,7 +33,8 @@ use waits::WaitCounts;
 
 pub use self::denials::DenialStats;
 
-/// The counters of one entry point. They outlive reloads, except for those of removed rules.
+/// The decision counters of the proxy, the rate limit service or an embedding application. They outlive reloads, except for
+/// those of removed rules.
 pub struct DecisionCounts {
     outcomes: Sharded<OutcomeCounts>,
     admitted: ShardedMap<String, AtomicU64>,
@@ -52,7 +54,7 @@ struct OutcomeCounts {
     denied_without_share: AtomicU64,
 }
 
-/// The numbers of requests that an entry point has admitted and denied since startup.
+/// The numbers of requests admitted and denied since startup.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct DecisionTotals {
@@ -62,17 +64,18 @@ pub struct DecisionTotals {
     pub denied: u64,
     /// Requests that were denied only for lack of local tokens.
     pub denied_no_tokens: u64,
-    /// Requests that were denied in a bounded window of which this node has no share.
+    /// Requests that were denied in bounded mode because this node has no share of the window's limit.
     pub denied_without_share: u64,
     /// Requests that were admitted under a concurrency limit without taking a slot.
     pub admitted_without_slot: u64,
 }
 
-/// The decision counts of one rule since startup, summed over all entry points.
+/// The decision counts of one rule on this node since startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RuleStats {
-    /// Admitted requests. `None` for a rule beyond the limit on per-rule counters, and for the lists that apply to all rules.
+    /// Admitted requests. `None` if the maximum number of per-rule counters was reached, and for the global allow and deny
+    /// lists.
     pub admitted: Option<u64>,
     /// Denials by the label of their reason.
     pub denied: BTreeMap<&'static str, u64>,
@@ -135,7 +138,7 @@ impl DecisionCounts {
         self.unenforced_rules.insert(rule, UnixMillis(u64::MAX));
     }
 
-    /// Returns the names of the `rules` with a concurrency limit that this entry point uses without enforcing it.
+    /// Returns the names of the `rules` whose concurrency limit is in use but not enforced.
     #[must_use]
     pub fn unenforced_rules(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
         self.unenforced_rules.current(rules, now)
@@ -154,7 +157,8 @@ impl DecisionCounts {
         for state in decision.windows.iter().filter(|state| state.is_concurrency()) {
             if let Some(rule) = limiter.rules().get(state.rule) {
                 self.admitted_without_slot.fetch_add(1, Relaxed);
-                self.unenforced_rules.insert(&rule.name, wall_clock().plus(EVENT_TTL));
+                self.unenforced_rules
+                    .insert(&rule.name, wall_clock().plus(EVENT_TTL));
             }
         }
         decision.windows.retain(|state| !state.is_concurrency());
@@ -177,7 +181,7 @@ impl DecisionCounts {
     }
 }
 
-/// Creates counters with one shard, for an entry point whose threads are not numbered.
+/// Creates counters with one shard, for callers without numbered worker threads.
 impl Default for DecisionCounts {
     fn default() -> Self {
         Self::new(1)

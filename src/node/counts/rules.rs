@@ -12,7 +12,7 @@ use weir_telemetry::clock::wall_clock;
 use crate::counts::DecisionCounts;
 use crate::counts::sharded::Sharded;
 
-/// The counters of an entry point for one configuration generation, addressed by rule index.
+/// The decision counters for the rules of one configuration generation, addressed by rule index.
 pub struct RuleCounters {
     limiter: Arc<Limiter>,
     counts: Arc<DecisionCounts>,

@@ -37,7 +37,7 @@ impl WaitOutcome {
     }
 }
 
-/// Records the waits of requests, for metrics.
+/// Records metrics about requests that wait for tokens, for leases or in queues.
 pub trait WaitLog {
     /// Records that a request began to wait for tokens.
     fn began(&self);
@@ -51,7 +51,7 @@ pub trait WaitLog {
     fn confirmations(&self) -> &LeaseWaits;
 }
 
-/// The wait counters of one entry point.
+/// The counters of requests that wait for tokens, for leases or in queues.
 #[derive(Debug, Default)]
 pub struct WaitCounts {
     started: AtomicU64,

@@ -17,9 +17,10 @@ pub type GossipWaker = Arc<dyn Fn() -> FlushFuture + Send + Sync>;
 /// client to notice.
 pub const ANNOUNCE_WAIT_MAX: Duration = Duration::from_millis(5);
 
-/// A count that is being sent. If the response waits for it, the client's next request finds the count on any node.
+/// A counter update that is being sent to peers. If the response waits for it, every node has the count before the client's
+/// next request.
 ///
-/// The count is sent even if this is dropped or its wait times out.
+/// The update is sent even if this is dropped or its wait times out.
 pub struct Announcement(FlushFuture);
 
 impl Announcement {

@@ -31,7 +31,8 @@ use wait::AdmissionDriver;
 
 pub use self::announce::Announcement;
 
-/// Makes the rate limit decisions of one entry point. It outlives reloads, which cannot change its settings.
+/// Makes rate limit decisions for the proxy, the rate limit service or an embedding application. It outlives reloads, which
+/// cannot change its settings.
 #[derive(Clone)]
 pub struct Decider {
     limiter: Arc<Limiter>,
@@ -64,7 +65,7 @@ enum PendingStage {
     Waiting(Box<Admission>),
 }
 
-/// The bounds that an entry point puts on waiting, in addition to the configured ones.
+/// The caller's bounds on how long a decision may wait, in addition to the configured ones.
 #[derive(Clone, Copy, Debug)]
 pub struct WaitBudget {
     resync_max: Duration,
@@ -211,7 +212,8 @@ impl Decider {
         self.counts.omit_concurrency(&self.limiter, decision);
     }
 
-    /// Runs the pause check alone, for a caller that reads or adjusts the counters of `charges` before it decides.
+    /// Waits for the peers' counts if the process was paused. For callers that read or adjust the counters of `charges` before
+    /// deciding.
     pub async fn resync(&self, charges: impl Iterator<Item = Charge>, budget: WaitBudget) {
         if !budget.resync_max.is_zero() && !self.limiter.is_in_touch(wall_clock()) {
             let charges: Vec<_> = charges.collect();
@@ -227,7 +229,7 @@ impl Decider {
         Announcement::start(action, &self.gossip_waker)
     }
 
-    /// Returns the counters of the limiter's current rules. An entry point calls this again after each reload.
+    /// Returns the counters of the limiter's current rules. Call it again after each reload.
     #[must_use]
     pub fn rule_counters(&self) -> RuleCounters {
         RuleCounters::new(Arc::clone(&self.limiter), Arc::clone(&self.counts))

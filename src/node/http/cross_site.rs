@@ -198,7 +198,10 @@ mod tests {
             ),
             (Version::HTTP_2, format!("{of_browser}host: weir.example:8081\n")),
         ] {
-            assert!(!may_be_from_web_page(version, &headers(&request), true), "{request}");
+            assert!(
+                !may_be_from_web_page(version, &headers(&request), true),
+                "{request}"
+            );
         }
         let by_name = headers("host: weir.lan.example:8081\nuser-agent: Go-http-client/1.1\n");
         assert!(!may_be_from_web_page(Version::HTTP_11, &by_name, false));

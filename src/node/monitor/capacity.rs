@@ -11,7 +11,7 @@ use weir_telemetry::problem::{Problem, Problems, join_names};
 
 use crate::counts::DecisionCounts;
 
-/// The capacity of the counter table, and the totals of bans and capacity losses since startup.
+/// The capacity of the counter table, the number of bans issued, and the totals of state dropped at a size limit since startup.
 pub struct CapacityStats {
     max_keys: u64,
     drops_by_cause: Vec<(&'static str, u64)>,
@@ -86,8 +86,8 @@ impl CapacityStats {
     }
 }
 
-/// Raises a problem in `events` for each kind of loss whose total has risen. Returns a problem if rules have recently denied
-/// requests for lack of capacity.
+/// Raises a problem in `events` for each kind of state that was newly dropped at a size limit. Returns a problem if rules have
+/// recently denied requests for lack of capacity.
 pub(super) fn detect(
     limiter: &Limiter,
     decisions: &[Arc<DecisionCounts>],

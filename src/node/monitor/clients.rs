@@ -17,7 +17,12 @@ impl Monitor {
         // This may scan all token buckets.
         let answered = spawn_blocking(move || {
             let mut answer = monitor.limiter.clients().answer_query(&question, wall_clock());
-            for totals in monitor.sources.decision_counts.iter().map(|counts| counts.totals()) {
+            for totals in monitor
+                .sources
+                .decision_counts
+                .iter()
+                .map(|counts| counts.totals())
+            {
                 answer.admitted += totals.admitted;
                 answer.denied += totals.denied;
             }

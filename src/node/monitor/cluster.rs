@@ -32,7 +32,7 @@ pub struct ClusterState {
     pub peers: Vec<NodeView>,
     /// The peers whose consumers or credentials differ from those of this node.
     pub credential_mismatches: BTreeSet<Incarnation>,
-    /// For each node that has taken part in bounded mode, whether it still has a share.
+    /// Whether each node that has taken part in bounded mode still has a share of the limits.
     pub has_share: BTreeMap<Incarnation, bool>,
     /// Whether discovery lists other nodes, but none is a live peer.
     pub is_alone: bool,
@@ -91,7 +91,10 @@ impl ClusterState {
         }
         let (dead, live): (Vec<_>, Vec<_>) =
             self.peers.iter().partition(|peer| peer.state == NodeState::Dead);
-        let mut problems: Vec<_> = dead.into_iter().map(|peer| self.unreachable_problem(peer)).collect();
+        let mut problems: Vec<_> = dead
+            .into_iter()
+            .map(|peer| self.unreachable_problem(peer))
+            .collect();
         problems.extend(self.mismatches(&live));
         let unresolved = self.unresolved_names.iter().cloned();
         problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound { name, why }));
@@ -162,7 +165,7 @@ impl ExceededLimit {
     }
 }
 
-/// Returns the rule and period behind each ID in counters and audits.
+/// Maps each `RuleId` to its rule and period.
 #[must_use]
 pub fn periods_by_id(rules: &Rules) -> HashMap<RuleId, (&Rule, Period)> {
     let mut periods = HashMap::new();

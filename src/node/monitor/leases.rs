@@ -12,7 +12,7 @@ use weir_core::{SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, counter, gauge};
 use weir_telemetry::problem::{Degradation, Problem, join_names};
 
-/// A snapshot of the state of burst protection.
+/// A snapshot of the health of the lease protocol, which protects limits against bursts.
 pub struct LeaseStats {
     health: Arc<LeaseHealth>,
     /// The reason and the node ID for each peer with which leases do not work.

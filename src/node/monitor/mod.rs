@@ -30,23 +30,23 @@ use crate::counts::{DecisionCounts, RuleStats};
 use split_cluster::SplitDetector;
 
 pub use self::capacity::CapacityStats;
-pub use self::cluster::{ExceededLimit, ClusterState, periods_by_id};
+pub use self::cluster::{ClusterState, ExceededLimit, periods_by_id};
 pub use self::leases::LeaseStats;
 
 /// The interval at which problems are logged and published to peers.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The inputs of the monitor that depend on the entry points of a node.
+/// The inputs of the monitor that come from the proxy, the rate limit service or an embedding application.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct MonitorSources {
-    /// The counters of each entry point.
+    /// The decision counters to report, one set per source of requests.
     pub decision_counts: Vec<Arc<DecisionCounts>>,
     /// Sets in which other parts of the node raise problems.
     pub problem_sets: Vec<Arc<Problems>>,
     /// Detects further problems. Called every second, and for each status request and scrape.
     pub detect_problems: Option<Box<dyn Fn() -> Vec<Problem> + Send + Sync>>,
-    /// Returns the longest wait of Envoy's calls for a lease, if the node has limits for such calls.
+    /// Returns the longest time that a call from Envoy may wait for a lease, if the node has limits for such calls.
     pub service_lease_wait: Option<Box<dyn Fn() -> Option<Duration> + Send + Sync>>,
 }
 
@@ -128,7 +128,7 @@ impl Monitor {
         &self.problem_set
     }
 
-    /// Returns the decision counts of each rule, summed over all entry points.
+    /// Returns the decision counts of each rule on this node.
     #[must_use]
     pub fn rule_stats(&self) -> BTreeMap<String, RuleStats> {
         let mut stats = BTreeMap::new();
@@ -138,7 +138,7 @@ impl Monitor {
         stats
     }
 
-    /// Returns the state of burst protection.
+    /// Returns a snapshot of the health of the lease protocol.
     #[must_use]
     pub fn lease_stats(&self) -> LeaseStats {
         let service_wait = self.sources.service_lease_wait.as_ref().and_then(|wait| wait());
@@ -148,7 +148,7 @@ impl Monitor {
         LeaseStats::new(health, &old_peers, waits, &self.limiter, wall_clock())
     }
 
-    /// Returns the statistics of losses for lack of capacity.
+    /// Returns statistics on the counters, bans and other state dropped at a size limit.
     #[must_use]
     pub fn capacity_stats(&self) -> CapacityStats {
         CapacityStats::new(&self.limiter, &self.sources.decision_counts)
@@ -179,7 +179,7 @@ impl Monitor {
         }
     }
 
-    /// Polls the limiter and the entry points. New local problems are detected here.
+    /// Polls the limiter and the `MonitorSources` for new local problems.
     fn detect(&self) -> Vec<Problem> {
         let (rules, now) = (self.limiter.rules(), wall_clock());
         let mut problems = self.lease_stats().problems();

@@ -26,8 +26,8 @@ impl SplitDetector {
             .sum()
     }
 
-    /// Records the current `rejected`, and returns whether the cluster is split. Anyone can send a datagram, so this also requires
-    /// that discovery lists more `addresses` than this node and its `live_peers`.
+    /// Records the `total` of rejected datagrams, and returns whether the cluster is split. Anyone can send a datagram, so this
+    /// also requires that discovery lists more `addresses` than this node and its `live_peers`.
     pub(super) fn is_split(
         &mut self,
         total: u64,

@@ -28,11 +28,11 @@ pub(crate) struct ConnectionIo {
     body_bytes: AtomicU64,
     is_lingering: AtomicBool,
     is_aborted: AtomicBool,
-    /// The number of HTTP/2 control frames that useful traffic or elapsed time has not offset yet.
+    /// The number of HTTP/2 control frames that count toward the flood limit. Useful traffic and elapsed time reduce it.
     control_frame_debt: AtomicU32,
     /// DATA frames sent since the flood guard last took the count.
     data_frames_sent: AtomicU32,
-    /// The number of HTTP/2 streams that the client opened and that got no response, minus the forgiven ones.
+    /// The number of HTTP/2 streams that got no response. Answered streams and elapsed time reduce it.
     unanswered_streams: AtomicU32,
 }
 
@@ -154,7 +154,7 @@ impl ConnectionIo {
         self.is_aborted.load(Relaxed)
     }
 
-    /// Returns the number of HTTP/2 control frames that have not been offset yet.
+    /// Returns the number of HTTP/2 control frames that count toward the flood limit.
     pub(crate) fn control_frame_debt(&self) -> u32 {
         self.control_frame_debt.load(Relaxed)
     }
@@ -163,7 +163,7 @@ impl ConnectionIo {
         self.control_frame_debt.store(debt, Relaxed);
     }
 
-    /// Forgives `count` control frames and unanswered streams, because time has passed.
+    /// Subtracts `count` from the flood counts of control frames and unanswered streams, as time passes.
     pub(crate) fn decay_flood_counts(&self, count: u32) {
         self.set_control_debt(self.control_frame_debt().saturating_sub(count));
         self.reduce_unanswered(count);
@@ -188,8 +188,8 @@ impl ConnectionIo {
         add(&self.unanswered_streams, streams);
     }
 
-    /// Records that a stream got its response headers. This also forgives another stream, so a client may cancel half of its
-    /// requests at any rate.
+    /// Records that a stream got its response headers. This also discounts another unanswered stream, so a client may cancel
+    /// half of its requests at any rate.
     pub(crate) fn count_answered_stream(&self) {
         self.reduce_unanswered(2);
     }

@@ -10,15 +10,15 @@ use crate::state::listeners::BoundListener;
 /// One worker's handle to a listener. It lives as long as any connection that was accepted on it.
 pub(crate) struct WorkerListener {
     pub(crate) bound_listener: Arc<BoundListener>,
-    /// The listener's index in the worker's plan, or in the last plan that included it.
+    /// The listener's index in the worker's configuration, or in the last one that included it.
     index: Cell<usize>,
-    /// The last plan that included the listener, set once it is removed. Requests on its remaining connections use that plan.
+    /// The last configuration that included the listener, set once it is removed. Requests on its remaining connections use it.
     last_config: OnceCell<Rc<WorkerConfig>>,
 }
 
 impl WorkerListener {
-    /// Returns the listeners of `plan` in order, reusing the `existing` handles where possible. The other handles are marked as
-    /// removed, with `previous` as their last plan.
+    /// Returns the listeners of the configuration `plan` in order, reusing the `existing` handles where possible. The other
+    /// handles are marked as removed, with `previous` as their last configuration.
     pub(crate) fn reconcile(
         existing: &[Rc<Self>],
         previous: &Rc<WorkerConfig>,
@@ -26,7 +26,9 @@ impl WorkerListener {
     ) -> Vec<Rc<Self>> {
         let listeners = plan.listeners.iter().enumerate();
         let updated = listeners.map(|(index, listening)| {
-            let found = existing.iter().find(|old| Arc::ptr_eq(&old.bound_listener, listening));
+            let found = existing
+                .iter()
+                .find(|old| Arc::ptr_eq(&old.bound_listener, listening));
             let listener = found.cloned().unwrap_or_else(|| {
                 Rc::new(Self {
                     bound_listener: Arc::clone(listening),
@@ -46,12 +48,12 @@ impl WorkerListener {
         updated
     }
 
-    /// Returns the listener's index in the plan that its requests use.
+    /// Returns the listener's index in the configuration that its requests use.
     pub(crate) fn index(&self) -> usize {
         self.index.get()
     }
 
-    /// Returns the plan that requests use if the listener has been removed from the active one.
+    /// Returns the configuration that requests use if the listener has been removed from the active one.
     pub(crate) fn last_config(&self) -> Option<&Rc<WorkerConfig>> {
         self.last_config.get()
     }

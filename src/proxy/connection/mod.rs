@@ -135,7 +135,7 @@ impl Connection {
         &self.listener
     }
 
-    /// Returns the plan for a new request: the current one, or the last one that included this connection's listener.
+    /// Returns the configuration for a new request: the current one, or the last one that included this connection's listener.
     pub(super) fn config(&self) -> Rc<WorkerConfig> {
         let plan = self.worker.config();
         self.listener.last_config().cloned().unwrap_or(plan)
@@ -345,9 +345,9 @@ impl Connection {
 /// Counts a request as in flight, from its headers to the end of its response.
 pub(super) struct RequestGuard {
     connection: Rc<Connection>,
-    /// Whether it counts toward the minimum number of requests that the worker admits at any memory pressure.
+    /// Whether the request counts toward the minimum number that the worker admits at any memory pressure.
     uses_memory_reserve: bool,
-    /// Its concurrency slots, which are released when the exchange ends.
+    /// The request's concurrency slots, which are released when the exchange ends.
     pub(super) slots: Slots,
 }
 

@@ -16,10 +16,10 @@ const BUSY_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 const IO_STEPS_PER_CLOCK_READ: u32 = 32;
 /// The sampling interval of a worker with little I/O.
 const IDLE_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// Each round of shedding frees the budget divided by this, in addition to the excess.
+/// Each round of load shedding frees the excess memory plus a margin of `budget / SHED_MARGIN_DIVISOR`.
 const SHED_MARGIN_DIVISOR: u64 = 20;
-/// Usage must grow by the budget divided by this before another round of shedding. The allocator reuses freed memory before it
-/// returns it, so constant usage means that the last round was enough.
+/// Memory usage must grow by `budget / SHED_GROWTH_DIVISOR` before another round of load shedding. The allocator reuses freed
+/// memory before it returns it, so constant usage means that the last round was enough.
 const SHED_GROWTH_DIVISOR: u64 = 100;
 
 /// The state of one worker's memory sampling.

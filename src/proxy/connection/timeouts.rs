@@ -12,7 +12,7 @@ use crate::protocol::http1::Violation;
 
 /// How long a connection stays open after its request body was rejected as too slow, so that the client can notice.
 const SLOW_BODY_GRACE: Duration = Duration::from_secs(2);
-/// The number of HTTP/2 control frames, and of streams without a response, that are forgiven each second.
+/// The amount by which the HTTP/2 flood counts (control frames and unanswered streams) decrease each second.
 const FLOOD_DECAY_PER_SECOND: u32 = 100;
 
 /// The timeouts of a client connection in ticks, and its minimum data rates.
@@ -34,13 +34,13 @@ pub(crate) struct TimeoutTicks {
     pub(crate) tunnel: u32,
     /// The total time for discarding input from a client that keeps sending.
     pub(crate) discard_input: u32,
-    /// Replaces `discard` once the connection is draining.
+    /// The total time for discarding input once the connection is draining.
     pub(crate) discard_while_draining: u32,
     /// The idle timeout while input is discarded.
     pub(crate) linger: u32,
     /// The time until the connection closes after its request body was rejected as too slow.
     pub(crate) slow_body_grace: u32,
-    /// The number of HTTP/2 control frames that are forgiven at each tick.
+    /// The amount by which the HTTP/2 flood counts decrease at each tick.
     pub(crate) flood_decay_per_tick: u32,
 }
 

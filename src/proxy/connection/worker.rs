@@ -41,7 +41,7 @@ pub(crate) struct Worker {
     index: usize,
     active_config: Arc<ActiveConfig>,
     config: RefCell<Rc<WorkerConfig>>,
-    /// The listeners of the plan, in the plan's order.
+    /// The listeners, in the order of the worker's configuration.
     listeners: RefCell<Vec<Rc<WorkerListener>>>,
     metrics: Arc<ProxyMetrics>,
     connection_slots: Arc<Semaphore>,
@@ -176,7 +176,7 @@ impl Worker {
         self.active_config.is_draining()
     }
 
-    /// Returns this worker's plan for the active configuration, and rebuilds it after a reload.
+    /// Returns this worker's view of the active configuration, and rebuilds it after a reload.
     pub(crate) fn config(&self) -> Rc<WorkerConfig> {
         let plan = self.config.borrow();
         if plan.generation == self.active_config.generation() {

@@ -25,7 +25,7 @@ use crate::exchange::response::body::ResponseBody;
 use crate::exchange::response::reply::{ClientResponse, ForwardedResponse};
 use crate::exchange::{debug_events, request};
 use crate::protocol::body::{InboundBody, discard};
-use crate::runtime::deferred::{BoxedFuture, boxed, ready_now, ready_later};
+use crate::runtime::deferred::{BoxedFuture, boxed, ready_later, ready_now};
 
 /// Returns the target of `request`, or the reply that Weir sends instead.
 pub(super) fn decide<'r, 'c>(

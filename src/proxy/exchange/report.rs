@@ -90,7 +90,11 @@ impl<'c> RequestReport<'c> {
 
     /// Counts and logs a rejected JWT, even if the request continues as anonymous.
     pub(super) fn record_token_rejection(&mut self, reason: TokenRejection) {
-        self.context.connection.worker().metrics_shard().record_jwt_rejection(reason);
+        self.context
+            .connection
+            .worker()
+            .metrics_shard()
+            .record_jwt_rejection(reason);
         debug_events::token_rejected(self.context, reason);
         self.token_rejection = Some(reason);
     }
@@ -117,7 +121,8 @@ impl<'c> RequestReport<'c> {
     /// Returns whether the route or the rate limits may inspect any response header.
     pub(super) fn inspects_response(&self) -> bool {
         let hides_cost = |destination: &Destination| destination.charge_plan.has_cost_headers();
-        let limits_need_headers = self.limits.needs_response_headers() || self.destination.is_some_and(hides_cost);
+        let limits_need_headers =
+            self.limits.needs_response_headers() || self.destination.is_some_and(hides_cost);
         limits_need_headers || self.route.is_some_and(RouteState::needs_response_headers)
     }
 

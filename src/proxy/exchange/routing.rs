@@ -17,7 +17,8 @@ use crate::protocol::headers::forwarded::client_scheme;
 use crate::rate_limit::charge::RequestAttrs;
 use crate::route::{
     ActionInput, Destination, MatchInput, PathForm, PolicyContext, ResolvedRoute, RouteOutcome, RouteState,
-    are_unambiguous, is_as_strict_as_decoded, has_percent_encoding, may_keep_dot_segments, route_with_parameters,
+    are_unambiguous, has_percent_encoding, is_as_strict_as_decoded, may_keep_dot_segments,
+    route_with_parameters,
 };
 use crate::state::shared::ProxyShared;
 
@@ -79,7 +80,8 @@ pub(super) fn route<'r, 'c>(
     }
     let is_normal = matches!(path.normal(), Cow::Borrowed(_));
     Ok(RoutedRequest {
-        may_keep_dot_segments: !is_normal && may_keep_dot_segments(request.uri().path(), &lookup, route, &shared.router),
+        may_keep_dot_segments: !is_normal
+            && may_keep_dot_segments(request.uri().path(), &lookup, route, &shared.router),
         context,
         request,
         route,
@@ -149,7 +151,11 @@ fn check_decoded_path<'c>(
 impl<'c> RoutedRequest<'_, 'c> {
     /// Returns the request attributes that rules use, without a caller. `host` is the `normalize_host` of the `Host` header.
     #[inline]
-    pub(super) fn request_attrs<'a>(&'a self, destination: &'a Destination, host: &'a str) -> RequestAttrs<'a> {
+    pub(super) fn request_attrs<'a>(
+        &'a self,
+        destination: &'a Destination,
+        host: &'a str,
+    ) -> RequestAttrs<'a> {
         let (context, request) = (self.context, self.request);
         RequestAttrs {
             client_ip: context.client_ip(request.headers()),

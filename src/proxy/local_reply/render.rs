@@ -131,7 +131,8 @@ pub(crate) fn render_rejection<B>(
             headers.append(header::WWW_AUTHENTICATE, challenge.clone());
         }
     }
-    if matches!(rejection, Rejection::OptionsAsterisk) || rejection.status() == StatusCode::METHOD_NOT_ALLOWED {
+    if matches!(rejection, Rejection::OptionsAsterisk) || rejection.status() == StatusCode::METHOD_NOT_ALLOWED
+    {
         let allowed = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS");
         headers.insert(header::ALLOW, allowed);
     }

@@ -104,7 +104,8 @@ impl Action {
     /// that decodes slashes.
     pub(super) fn rewrites_equally(&self, paths: [(&PathMatch, &str); 2]) -> bool {
         let Self::Forward(Forwarding {
-            path_change: Some(change), ..
+            path_change: Some(change),
+            ..
         }) = self
         else {
             return true;
@@ -265,7 +266,9 @@ impl Forwarding {
         slashes: EscapedSlashes,
     ) -> Result<PathAndQuery, PathError> {
         let raw = match request.target {
-            Some(sent) if request.may_keep_dot_segments && self.path_change.is_none() => RawPath::normally(sent.path()),
+            Some(sent) if request.may_keep_dot_segments && self.path_change.is_none() => {
+                RawPath::normally(sent.path())
+            }
             _ => request.raw_path(),
         };
         let mut changed = match &self.path_change {

@@ -36,7 +36,7 @@ pub(crate) use matching::router::{MatchedRoute, Router};
 pub(crate) use path::dot_segments::may_keep_dot_segments;
 pub(crate) use path::escaped_slashes::are_unambiguous;
 pub(crate) use path::parameters::{
-    PathForm, ResolvedRoute, is_as_strict_as_decoded, has_percent_encoding, route_with_parameters,
+    PathForm, ResolvedRoute, has_percent_encoding, is_as_strict_as_decoded, route_with_parameters,
 };
 pub(crate) use policy::checks::{PolicyContext, PolicyState};
 pub(crate) use state::RouteState;

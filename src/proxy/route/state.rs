@@ -9,7 +9,7 @@ use weir_config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteCo
 use crate::local_reply::Rejection;
 use crate::protocol::headers::title_case::TitleCase;
 use crate::route::action::{Action, UpstreamsByName};
-use crate::route::destination::{LimitsAndCounters, Destination, WeightedSplit};
+use crate::route::destination::{Destination, LimitsAndCounters, WeightedSplit};
 use crate::route::direct_response::DirectResponse;
 use crate::route::llm::LlmRoute;
 use crate::route::policy::authentication::RouteAuth;
@@ -125,7 +125,9 @@ impl RouteState {
 
     /// Whether its `user_agents` admits a request with `headers`.
     pub(crate) fn admits_user_agent(&self, headers: &HeaderMap) -> bool {
-        self.policies.as_ref().is_none_or(|it| it.admits_user_agent(headers))
+        self.policies
+            .as_ref()
+            .is_none_or(|it| it.admits_user_agent(headers))
     }
 
     /// Returns the route's size limit for a request body, in bytes.

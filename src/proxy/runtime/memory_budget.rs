@@ -11,10 +11,11 @@ use weir_node::memory::usage::{MemoryUsage, default_budget_bytes};
 const THRESHOLD_PERCENTS: [u64; 3] = [70, 85, 100];
 /// A level ends this far below its start, so that it does not change with every sample.
 const HYSTERESIS_PERCENT: u64 = 3;
-/// Upload windows grow until buffered HTTP/2 uploads take a quarter of the budget, or this much. More would only hide a
-/// stalled upstream.
+/// The cap on buffered HTTP/2 uploads. Upload windows grow until they reach this or a quarter of the budget. More would only
+/// hide a stalled upstream.
 const UPLOAD_BYTES_MAX: u64 = 128 << 20;
-/// The bodies of requests that are not being forwarded yet may take an eighth of the budget, or this much.
+/// The cap on the buffered bodies of requests that are not being forwarded yet. They are also limited to an eighth of the
+/// budget.
 const WAITING_BODY_BYTES_MAX: u64 = 128 << 20;
 
 /// How close the node is to its budget. Each level includes the measures of those below.

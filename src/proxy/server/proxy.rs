@@ -48,7 +48,11 @@ impl Proxy {
             listeners,
             tls_watcher: Arc::new(TlsWatcher::start(certificates, None, shared.metrics())?),
             _upstream_tasks: MaintenanceThread::start(&shared.upstreams, shared.metrics())?,
-            _jwks_refresher: JwksRefresher::start(shared.consumers.published(), &config.dns, shared.jwks_signals())?,
+            _jwks_refresher: JwksRefresher::start(
+                shared.consumers.published(),
+                &config.dns,
+                shared.jwks_signals(),
+            )?,
         };
         let active = Arc::new(ActiveConfig::new(generation, bound));
         let spawn = |index| spawn_worker(Arc::clone(&active), index, open.clone());

@@ -239,7 +239,8 @@ fn report_listeners(previous: &[SocketAddr], next: &[SocketAddr]) {
     }
 }
 
-/// A log that keeps its path keeps its queue and thread, so a stalled file neither delays reloads nor costs memory with each one.
+/// Opens the access log of `config`. If its path is unchanged, the queue and thread are reused, so a stalled file neither
+/// delays reloads nor costs memory with each one.
 fn open_log(previous: &ProxyShared, config: &Config) -> Result<Option<Arc<AccessLog>>, ReloadError> {
     let log = &config.access_log;
     let is_file = matches!(log.path, AccessLogPath::File(_));

@@ -21,7 +21,10 @@ impl ClientConnectionLimit {
     /// Creates a limit of `max` connections per client. Returns `None` if there is no limit.
     pub(crate) fn new(max: Option<usize>) -> Option<Arc<Self>> {
         let (max, counts) = (max?, Mutex::default());
-        Some(Arc::new(Self { counts, per_client_max: max }))
+        Some(Arc::new(Self {
+            counts,
+            per_client_max: max,
+        }))
     }
 
     /// Counts a connection from `address`, or returns `None` if the client is at its limit. An IPv6 /64 counts as one client.

@@ -48,11 +48,15 @@ impl UntrustedProxies {
     /// Returns the address of a probable proxy, once for each batch of evidence.
     pub(crate) fn detect(&self, totals: Traffic, now: UnixMillis) -> Option<IpAddr> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let forwarded = totals.forwarded_requests.saturating_sub(state.totals_at_start.forwarded_requests);
-        let direct = totals.direct_connections.saturating_sub(state.totals_at_start.direct_connections);
-        let found = state
-            .suspected_proxy
-            .filter(|(_, is_certain)| forwarded >= FORWARDED_REQUESTS_MIN && (*is_certain || forwarded >= direct));
+        let forwarded = totals
+            .forwarded_requests
+            .saturating_sub(state.totals_at_start.forwarded_requests);
+        let direct = totals
+            .direct_connections
+            .saturating_sub(state.totals_at_start.direct_connections);
+        let found = state.suspected_proxy.filter(|(_, is_certain)| {
+            forwarded >= FORWARDED_REQUESTS_MIN && (*is_certain || forwarded >= direct)
+        });
         let start = *state.window_start.get_or_insert(now);
         if found.is_some() || now.0.abs_diff(start.0) >= WINDOW_MILLIS {
             (state.window_start, state.totals_at_start) = (Some(now), totals);
@@ -84,7 +88,10 @@ mod tests {
         let yaml = format!("node_id: a\nupstreams: [{{name: a, targets: 'http://a'}}]\n{more}");
         let proxies = UntrustedProxies::default();
         proxies.record(address.parse().ok(), &Config::from_yaml("test", &yaml).unwrap());
-        let totals = Traffic { forwarded_requests: forwarded, direct_connections: direct };
+        let totals = Traffic {
+            forwarded_requests: forwarded,
+            direct_connections: direct,
+        };
         // The first check can come after some of the requests.
         let (early, now) = (
             Traffic {

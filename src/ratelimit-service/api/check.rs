@@ -226,7 +226,10 @@ impl CheckRequest {
             true => self.denied_status,
             false => StatusCode::OK,
         };
-        let limited = result.statuses.iter().filter(|parse_denied_status| parse_denied_status.window.is_some());
+        let limited = result
+            .statuses
+            .iter()
+            .filter(|parse_denied_status| parse_denied_status.window.is_some());
         let tightest = limited.min_by_key(|it| (!it.is_over_limit, it.window.map(|window| window.remaining)));
         let window = tightest.and_then(|parse_denied_status| parse_denied_status.window);
         let view = ResponseBody {
@@ -312,7 +315,7 @@ fn key_header(headers: &HeaderMap) -> Option<&[u8]> {
     }
 }
 
-/// Parses an `parse_entry` parameter: `KEY:VALUE`, or `KEY` with the value in `X-Weir-Key`.
+/// Parses an `entry` parameter: `KEY:VALUE`, or `KEY` with the value in `X-Weir-Key`.
 fn parse_entry(text: &str, headers: &HeaderMap) -> Result<DescriptorEntry, CheckParseError> {
     let from_header = || Some((text, std::str::from_utf8(key_header(headers)?).ok()?));
     let found = text.split_once(':').or_else(from_header);

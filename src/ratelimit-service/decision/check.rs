@@ -118,7 +118,9 @@ impl Evaluator {
         }
         if self.limiter().clients().needs_tracking() {
             for (item, (rule, key)) in items.iter().filter_map(|item| Some((item, item.rule_and_key()?))) {
-                self.limiter().clients().track_client(rule, key, &item.identity, now);
+                self.limiter()
+                    .clients()
+                    .track_client(rule, key, &item.identity, now);
             }
         }
         if let Some(announcement) = announcement {

@@ -14,7 +14,7 @@ use super::answer::{LimitStatus, ServiceDecision};
 use super::envoy_counting::{CounterAction, CounterUpdate, UpdateResult};
 use super::envoy_response;
 use super::request_log::RequestLog;
-use super::state::{ActiveConfig, Evaluator, ResponseOptions, METRICS_SHARD};
+use super::state::{ActiveConfig, Evaluator, METRICS_SHARD, ResponseOptions};
 use crate::descriptors::matcher::{DescriptorMatcher, Match, MatchedLimit, ResolvedLimit, drop_replaced};
 use crate::descriptors::tree::{Entry, NodeId};
 use crate::envoy_stats::{EnvoyStats, HitSample, LimitStat, ServiceStat};

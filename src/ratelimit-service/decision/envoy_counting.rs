@@ -27,8 +27,8 @@ const PAUSE_WAIT_MAX: Duration = Duration::from_millis(5);
 const TOTAL_WAIT_MAX: Duration = Duration::from_millis(12);
 /// The delays, in milliseconds, between attempts to count denied hits. Their sum exceeds a peer's timeout.
 const RECOUNT_DELAYS_MS: [u64; 6] = [10, 20, 40, 80, 160, 320];
-/// The number of descriptors after which replication is woken early. On its tick alone, it would process 1,000 changed counters
-/// at a time at 10,000 calls per second, and delay calls on the same core by almost a millisecond.
+/// The number of descriptors after which replication is woken early. Otherwise, at 10,000 calls per second, each tick would
+/// process 1,000 changed counters and delay calls on the same core by almost a millisecond.
 pub(crate) const DESCRIPTORS_PER_WAKE: u64 = 128;
 
 /// The cap on the hits of one descriptor. It exceeds every limit that envoyproxy/ratelimit supports.
@@ -241,9 +241,12 @@ impl Evaluator {
 
     /// Changes the count regardless of the limit. The descriptor is over if the count then exceeds it.
     fn adjust(&self, update: &CounterUpdate, change: Adjustment) -> UpdateResult {
-        let usage = self
-            .limiter()
-            .adjust(update.rule_index, update.key, change, self.set_request_limit(update));
+        let usage = self.limiter().adjust(
+            update.rule_index,
+            update.key,
+            change,
+            self.set_request_limit(update),
+        );
         let windows = usage.windows.iter().zip(usage.used.iter().copied()).enumerate();
         let fullest = windows.max_by_key(|(_, (state, used))| i128::from(*used) - i128::from(state.limit));
         let (outcome, count) = match fullest {
@@ -273,7 +276,11 @@ impl Evaluator {
 
 impl CounterUpdate {
     fn charge(&self, hits: Hits) -> Charge {
-        let Self { rule_index: rule, key, .. } = *self;
+        let Self {
+            rule_index: rule,
+            key,
+            ..
+        } = *self;
         Charge { rule, key, hits }
     }
 }

@@ -202,7 +202,8 @@ fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize)
         .then(|| text.parse::<WindowLimit>().ok())
         .flatten();
     let limit = limit.filter(|limit| limit.is_window() && limit.limit.hits() < PLACEHOLDER_LIMIT);
-    let found = limit.and_then(|it| Some((it.limit.hits(), it.period, config.request_limit_rule(it.period)?)));
+    let found =
+        limit.and_then(|it| Some((it.limit.hits(), it.period, config.request_limit_rule(it.period)?)));
     found.ok_or_else(|| RequestError::InvalidLimit(Config::REQUEST_LIMIT_PERIODS.join(", ")))
 }
 
@@ -226,7 +227,7 @@ impl CheckClient {
         self.key.as_deref().or(consumer.map(str::as_bytes))
     }
 
-    /// Returns the `missing_policy` policy to apply if the check has no key and `rule` counts by a header, cookie or consumer.
+    /// Returns the rule's `missing` policy, if the check has no key and `rule` counts by a header, cookie or consumer.
     pub(crate) fn missing_policy(&self, rule: &Rule) -> Option<MissingPolicy> {
         let is_optional = matches!(
             rule.count_by,

@@ -82,7 +82,10 @@ impl ActiveConfig {
 
     /// Returns the index of the internal rule that counts request-supplied limits per `period`.
     pub(crate) fn request_limit_rule(&self, period: Period) -> Option<usize> {
-        let found = self.request_limit_rules.iter().find(|(known, _)| *known == period);
+        let found = self
+            .request_limit_rules
+            .iter()
+            .find(|(known, _)| *known == period);
         found.map(|(_, rule_index)| *rule_index)
     }
 }
@@ -150,7 +153,7 @@ impl Evaluator {
         self.decider.limiter()
     }
 
-    /// Reports a call with descriptors if the configuration has a list that cannot apply to it.
+    /// Reports a problem if a configured selector list cannot apply to a call with descriptors.
     pub(crate) fn report_ignored_list(&self, active: &ActiveConfig) {
         if let Some(list) = active.ignored_selector_list {
             self.metrics.incomplete(|| format!("`{list}` to descriptors"));

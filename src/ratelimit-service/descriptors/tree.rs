@@ -172,7 +172,8 @@ impl Tree {
     fn push(&mut self, parent: Option<NodeId>, descriptor: Descriptor) -> NodeId {
         self.nodes.push(Node {
             parent,
-            shares_threshold: descriptor.share_threshold || parent.is_some_and(|id| self.nodes[id.0].shares_threshold),
+            shares_threshold: descriptor.share_threshold
+                || parent.is_some_and(|id| self.nodes[id.0].shares_threshold),
             descriptor,
             children: HashMap::new(),
             patterns: Vec::new(),
@@ -210,7 +211,9 @@ impl Tree {
             patterns.find_map(|(wildcard, id)| wildcard.matches(key, value).then_some(*id))
         };
         let exact = values.and_then(|values| values.exact.get(value).copied());
-        exact.or_else(by_pattern).or(values.and_then(|values| values.any_value))
+        exact
+            .or_else(by_pattern)
+            .or(values.and_then(|values| values.any_value))
     }
 
     /// Returns the domain and the descriptors down to `id`.

@@ -1,7 +1,7 @@
 //! The messages of Envoy's rate limit service protocol, and their encodings. Pure.
 //!
 //! - `call`: a decoded request and response.
-//! - [`messages`]: the released protobuf types.
+//! - [`messages`]: the protobuf types of the public API.
 //! - `protobuf`, `json`: the two encodings.
 //! - `unit`: Envoy's units of time.
 

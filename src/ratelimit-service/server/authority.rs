@@ -100,8 +100,9 @@ impl FrameFilter {
         let frame = self.input.get(..end)?;
         let padding = frame.get(FRAME_HEAD_BYTES).filter(|_| flags & PADDED_FLAG != 0);
         let padding = padding.map(|bytes| usize::from(*bytes));
-        let start =
-            FRAME_HEAD_BYTES + usize::from(padding.is_some()) + if flags & PRIORITY_FLAG != 0 { 5 } else { 0 };
+        let start = FRAME_HEAD_BYTES
+            + usize::from(padding.is_some())
+            + if flags & PRIORITY_FLAG != 0 { 5 } else { 0 };
         let mut block = HeaderBlock {
             bytes: &frame[..end.saturating_sub(padding.unwrap_or(0))],
             offset: start,
@@ -142,7 +143,8 @@ impl<'a> HeaderBlock<'a> {
             if !is_literal {
                 continue;
             }
-            let is_authority = index == AUTHORITY_INDEX || (index == 0 && self.read_string()? == (false, b":authority"));
+            let is_authority =
+                index == AUTHORITY_INDEX || (index == 0 && self.read_string()? == (false, b":authority"));
             let start = self.offset;
             let (is_huffman, text) = self.read_string()?;
             if is_authority {
@@ -340,7 +342,9 @@ mod tests {
     fn the_huffman_code_is_complete() {
         assert_eq!(HUFFMAN_CODE_COUNTS.iter().sum::<u32>(), 257);
         assert_eq!(
-            HUFFMAN_CODE_COUNTS.iter().fold(0, |leaves, codes| 2 * leaves + codes),
+            HUFFMAN_CODE_COUNTS
+                .iter()
+                .fold(0, |leaves, codes| 2 * leaves + codes),
             1 << 30
         );
     }

@@ -118,7 +118,8 @@ impl LoadedTls {
                 let name = files.client_name.clone().map(ServerName::try_from).transpose();
                 builder.with_client_cert_verifier(Arc::new(ClientOrReplicaVerifier {
                     verifier: Arc::new(ClientVerifier::new(authorities).map_err(explain_error)?),
-                    client_name: name.map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
+                    client_name: name
+                        .map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
                     server_cert: material.identity.chain.first().cloned(),
                 }))
             }

@@ -80,7 +80,7 @@ pub(crate) enum ConfigSource {
 pub(crate) struct FileSettings {
     pub(crate) root: PathBuf,
     pub(crate) directory: PathBuf,
-    /// The parent directory and name prefix of siblings of `directory` that are also loaded, such as `config.yaml`. With
+    /// The parent directory and name prefix of further paths to load next to `directory`, such as `config.yaml`. With
     /// `watch_root`, envoyproxy/ratelimit loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
     pub(crate) sibling_prefix: Option<(PathBuf, String)>,
     pub(crate) watch_root: bool,

@@ -199,7 +199,7 @@ fn load_mapper(settings: &PrometheusSettings) -> MetricMapper {
     custom.unwrap_or_else(|| MetricMapper::envoy_default(settings.response_time_in_ms))
 }
 
-/// Keeps calls that relied on deref coercion compiling.
+/// Lets [`Standalone::serve`] accept a reference or smart pointer to a configuration.
 impl<P: std::ops::Deref<Target: ServiceConfig>> ServiceConfig for P {
     type Service = <P::Target as ServiceConfig>::Service;
 

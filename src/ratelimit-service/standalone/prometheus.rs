@@ -68,7 +68,10 @@ impl MetricMapper {
                 ..method_mapping("response_time", "response_time_seconds")
             },
         ];
-        for stat in LIMIT_STAT_NAMES.into_iter().filter(|stat| *stat != "domain_not_found") {
+        for stat in LIMIT_STAT_NAMES
+            .into_iter()
+            .filter(|stat| *stat != "domain_not_found")
+        {
             let name = format!("rate_limit_{stat}");
             let flat = format!("ratelimit.service.rate_limit.*.*.{stat}");
             mappings.push(mapping(&flat, &name, &["domain", "key1"]));
@@ -165,7 +168,8 @@ impl MetricMapper {
         counts: &[u64],
         total: Duration,
     ) -> fmt::Result {
-        let Some(Series { name, labels, scale }) = self.map(RESPONSE_TIME_STAT, &["timer", "observer"]) else {
+        let Some(Series { name, labels, scale }) = self.map(RESPONSE_TIME_STAT, &["timer", "observer"])
+        else {
             return Ok(());
         };
         let comma = if labels.is_empty() { "" } else { "," };

@@ -63,7 +63,10 @@ impl<'a> StatsdSink<'a> {
                 0 => {}
                 1 => lines.push(self.line(RESPONSE_TIME_STAT, &format!("{millis}|ms"))),
                 calls => {
-                    lines.push(self.line(RESPONSE_TIME_STAT, &format!("{millis}|ms|@{}", 1.0 / calls as f64)));
+                    lines.push(self.line(
+                        RESPONSE_TIME_STAT,
+                        &format!("{millis}|ms|@{}", 1.0 / calls as f64),
+                    ));
                 }
             }
         }

@@ -93,7 +93,10 @@ impl Service {
             &config,
             Some(service.decision_inputs()),
         ));
-        Self { service, evaluator: judge }
+        Self {
+            service,
+            evaluator: judge,
+        }
     }
 
     /// Calls with descriptors that are separated by `; `.

@@ -243,7 +243,12 @@ fn a_call_waits_ten_milliseconds_for_a_frozen_arbiter_and_counts_the_timeout() {
     let mut replicas = Replicas::new(3, 2);
     let asked = &mut replicas.all[1];
     asked.call(1);
-    let state = |replica: &Replica| (replica.is_done(), replica.evaluator.metrics.confirmations().overdue());
+    let state = |replica: &Replica| {
+        (
+            replica.is_done(),
+            replica.evaluator.metrics.confirmations().overdue(),
+        )
+    };
     asked.run_calls(Duration::from_millis(9));
     assert_eq!(state(asked), (false, 0));
     asked.run_calls(Duration::from_millis(2));

@@ -464,7 +464,8 @@ async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
 
 #[tokio::test]
 async fn a_call_without_local_tokens_waits_for_them() {
-    let yaml = format!("sync: {{mode: bounded}}\nbounded: {{wait: 10s, allow_long_windows: true}}\n{DOMAIN_YAML}");
+    let yaml =
+        format!("sync: {{mode: bounded}}\nbounded: {{wait: 10s, allow_long_windows: true}}\n{DOMAIN_YAML}");
     let mut service = Service::start(&yaml);
     let asking = request_for(&[descriptor(&[("all", "")])]);
     let granting = async {

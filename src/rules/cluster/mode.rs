@@ -45,8 +45,8 @@ impl fmt::Display for SyncMode {
     }
 }
 
-/// The policy for requests under a bounded rule while this replica has no share of the window's tokens. Tokens that peers grant
-/// are spent under every policy.
+/// The policy for requests in bounded mode while this replica has no share of the window's tokens. Under every policy, the
+/// replica still spends tokens granted by peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum NoSharePolicy {
     /// Denies requests unless peers grant tokens, so the limit is never exceeded.

@@ -14,7 +14,7 @@ pub enum CompanionKind {
     /// The hits of all holds (provisional charges). Each hold is refunded when its response adds the actual cost to the limit's
     /// own row. For a bucket, the number of holds.
     Holds = b'h',
-    /// The number of times that the holds of a key have moved to new rows.
+    /// The number of times that the provisional charges (holds) of a key have moved to new rows.
     HoldGeneration = b'g',
     /// The limit that the most recent request supplied. Never replicated.
     RequestLimit = b'l',

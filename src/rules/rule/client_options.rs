@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::{CountBy, KeyPart, Rule};
 use crate::time::Period;
 
-/// The properties of a rule that the limiter needs, and that the public [`Rule`] type has no field for.
+/// Additional properties of a rule for the limiter. The public [`Rule`] type has no fields for them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RuleProperties {
     /// Whether usage is reported: every count and client name is then replicated, and the previous window is retained.
@@ -16,7 +16,7 @@ pub struct RuleProperties {
     pub uses_parent_counters: bool,
     /// Whether the tier of each client's last request is replicated.
     pub tracks_tier: bool,
-    /// Whether the rule counts by a part of the request that authentication reads credentials from.
+    /// Whether the rule's key is a part of the request that carries credentials.
     pub counts_by_credential: bool,
 }
 

@@ -27,7 +27,7 @@ use crate::cluster::SyncMode;
 use crate::key::{IpPrefixes, RuleId};
 use crate::time::Period;
 
-pub use client_options::{PropertiesByRule, RuleProperties, parent_rule_name, has_service_key};
+pub use client_options::{PropertiesByRule, RuleProperties, has_service_key, parent_rule_name};
 pub use count_by::{CompositeKey, CountBy, KeyPart};
 pub use error::RuleError;
 pub use header_style::{HeaderSettings, HeaderStyle};

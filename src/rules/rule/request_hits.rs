@@ -116,7 +116,7 @@ fn parse_integer(text: &[u8]) -> Option<u64> {
 }
 
 impl StatusRange {
-    /// Every status. A rule with `hits.usage` counts these, so each response settles a hold.
+    /// All statuses. Rules with `hits.usage` use this range, so that every response replaces its provisional charge.
     #[doc(hidden)]
     pub const ALL: Self = Self(100..=999);
 }

@@ -46,8 +46,8 @@ impl TokenCost {
         matches!(self, Self::Priced(_))
     }
 
-    /// Returns the hits for the tokens of each model in one request, and a model that has no price of its own.
-    /// The sum is rounded up once, so that no request with a price is free.
+    /// Returns the hits for one request, given its tokens per model. Also returns the name of a model without its own price, if
+    /// any. The sum is rounded up once, so that no request with a price is free.
     #[must_use]
     pub fn hits<'p>(&self, parts: &'p [(String, LlmTokens)]) -> (u64, Option<&'p str>) {
         let (mut millionths, mut unpriced) = (0_u128, None);
@@ -88,7 +88,12 @@ fn find_price(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
             (price, None) => Some((*price?, false)),
         }
     });
-    known.unwrap_or_else(|| (prices.values().fold(Price::default(), Price::fieldwise_max), false))
+    known.unwrap_or_else(|| {
+        (
+            prices.values().fold(Price::default(), Price::fieldwise_max),
+            false,
+        )
+    })
 }
 
 /// Returns whether `suffix` is empty or names a snapshot, such as `-2026-01-01` or `-001`. `-5` and `-pro` name other models.

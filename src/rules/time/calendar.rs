@@ -77,7 +77,16 @@ impl BillingPeriod {
             (Unit::Year, _, Zone::UTC) => Period::Year,
             (unit, first_day, zone) => {
                 let [high, low] = zone.index().to_be_bytes();
-                let bytes = [PACKED_TAG, 0, 0, 0, unit as u8, first_day.unsigned_abs(), high, low];
+                let bytes = [
+                    PACKED_TAG,
+                    0,
+                    0,
+                    0,
+                    unit as u8,
+                    first_day.unsigned_abs(),
+                    high,
+                    low,
+                ];
                 Period::Every(NonZeroU64::new(u64::from_be_bytes(bytes)).expect("the tag is not zero"))
             }
         }

@@ -38,7 +38,7 @@ pub(crate) struct TouchedRow {
 #[derive(Clone, Copy, Debug)]
 struct TableEntry {
     row: RowRef,
-    /// The highest count with which the sum of the peers may have started.
+    /// An upper bound on the initial sum of the peers' counts, which is inherited from evicted rows.
     initial_peer_sum_max: u64,
 }
 
@@ -142,7 +142,10 @@ impl TableChecker {
                     && node.limiter.counters().find(&touched.row).is_none()
                 {
                     history.lost_rows.insert(touched.row);
-                    let group_max = history.max_total_by_group.entry(group_key(&touched.row)).or_default();
+                    let group_max = history
+                        .max_total_by_group
+                        .entry(group_key(&touched.row))
+                        .or_default();
                     *group_max = group_max.saturating_add(claimed);
                 }
             }

@@ -121,7 +121,9 @@ impl BoundedNode {
     pub(crate) fn merge_updates(&mut self, updates: MemberUpdates) -> bool {
         let mut is_new = false;
         for (replica, received) in updates {
-            if replica == self.local_id || self.expired_replicas.contains(&replica) && !self.live_replicas.contains(&replica) {
+            if replica == self.local_id
+                || self.expired_replicas.contains(&replica) && !self.live_replicas.contains(&replica)
+            {
                 continue;
             }
             match self.members.get_mut(&replica) {

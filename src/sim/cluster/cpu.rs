@@ -64,8 +64,8 @@ impl Cpu {
 
     /// Puts a datagram into the socket. Returns false if that is full.
     pub(crate) fn receive(&mut self, frame: Vec<u8>, now: Duration) -> bool {
-        let has_room =
-            self.socket_bytes < RECV_BUFFER_BYTES && self.cost(0, self.socket_bytes, now) < BACKLOG_CPU_TIME_MAX;
+        let has_room = self.socket_bytes < RECV_BUFFER_BYTES
+            && self.cost(0, self.socket_bytes, now) < BACKLOG_CPU_TIME_MAX;
         if has_room {
             self.socket_bytes += frame.len() + OVERHEAD_BYTES;
             self.socket.push_back((frame, now));

@@ -99,7 +99,9 @@ impl Network {
     /// Returns whether the direction from one node to another is blocked.
     #[must_use]
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.partitions_by_link.get(&(from, to)).is_some_and(|depth| *depth > 0)
+        self.partitions_by_link
+            .get(&(from, to))
+            .is_some_and(|depth| *depth > 0)
     }
 
     /// The share of datagrams lost.

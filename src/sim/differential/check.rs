@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::model::{PICK_START, PICK_END, LimitModel, LimitType, PickTime, Usage};
+use super::model::{LimitModel, LimitType, PICK_END, PICK_START, PickTime, Usage};
 use super::run::{Reply, ReplyKind, RunResult};
 use super::scenario::{DENIALS_PER_BAN, FaultClass, HitSource, MS, Rule, SECOND, Scenario, Situation, TICK};
 
@@ -47,7 +47,10 @@ struct Checker<'a> {
 }
 
 pub(super) fn check(scenario: &Scenario, run: &RunResult, stats: &mut AccuracyStats) -> Violations {
-    let (row, Range { start, end }) = (scenario.situation.fault_class(), scenario.situation_interval.clone());
+    let (row, Range { start, end }) = (
+        scenario.situation.fault_class(),
+        scenario.situation_interval.clone(),
+    );
     let mut checker = Checker {
         scenario,
         run,
@@ -148,8 +151,12 @@ impl Checker<'_> {
         if is_cut_off && self.fault_interval.contains(&usage.replicated_at) {
             usage.replicated_at = self.fault_interval.end;
         }
-        if is_cut_off && scenario.situation == Situation::Crash && usage.replicated_at >= self.fault_interval.start {
-            (usage.ended_at, usage.replicated_at) = (usage.ended_at.min(self.fault_interval.start), Duration::MAX);
+        if is_cut_off
+            && scenario.situation == Situation::Crash
+            && usage.replicated_at >= self.fault_interval.start
+        {
+            (usage.ended_at, usage.replicated_at) =
+                (usage.ended_at.min(self.fault_interval.start), Duration::MAX);
         }
         usage
     }
@@ -157,15 +164,23 @@ impl Checker<'_> {
     /// Returns whether the fault can have hidden the `earlier` request from the node that sent `reply`.
     fn is_hidden_by_fault(&self, rule: &Rule, earlier: &Reply, reply: &Reply, has_met_fault: bool) -> bool {
         // The holds of a crashed node are refunded.
-        let is_unsent = || self.fault_interval.start <= earlier.request.usage(rule, earlier.at).counted_at + 2 * TICK;
+        let is_unsent =
+            || self.fault_interval.start <= earlier.request.usage(rule, earlier.at).counted_at + 2 * TICK;
         let is_lost = |since| {
-            self.is_affected_by_fault(earlier) && earlier.at <= self.fault_interval.start && since <= reply.at && is_unsent()
+            self.is_affected_by_fault(earlier)
+                && earlier.at <= self.fault_interval.start
+                && since <= reply.at
+                && is_unsent()
         };
         match self.scenario.situation {
-            Situation::Partition => has_met_fault && self.is_affected_by_fault(earlier) != self.is_affected_by_fault(reply),
+            Situation::Partition => {
+                has_met_fault && self.is_affected_by_fault(earlier) != self.is_affected_by_fault(reply)
+            }
             Situation::Crash => is_lost(self.fault_interval.start),
             // A node that is silent for this long counts as crashed.
-            Situation::Stall if self.fault_interval.start + GRACE_PERIOD < self.scenario.situation_interval.end => {
+            Situation::Stall
+                if self.fault_interval.start + GRACE_PERIOD < self.scenario.situation_interval.end =>
+            {
                 is_lost(self.fault_interval.start + GRACE_PERIOD)
             }
             _ => false,
@@ -237,7 +252,9 @@ impl Checker<'_> {
     /// an arbiter changes, or on a faulty node.
     fn double_charge_time(&self, index: usize, reply: &Reply) -> Option<Duration> {
         let (usage, replication) = (self.usage(index, reply), self.scenario.replication_delay());
-        let fault = self.is_from_faulty_node(reply).then_some(&self.scenario.situation_interval);
+        let fault = self
+            .is_from_faulty_node(reply)
+            .then_some(&self.scenario.situation_interval);
         let events = self.run.arbiter_changes.iter().chain(fault);
         let met = events
             .filter(|event| usage.replicated_at >= event.start && usage.sent_at <= event.end + replication);
@@ -281,13 +298,15 @@ impl Checker<'_> {
             let mut own_rules = self.scenario.client_rules();
             let admitted = run.replies.iter().filter(|other| other.is_admitted());
             if !own_rules.all(|(index, _)| self.has_capacity(index, reply, replies.iter()))
-                || self.scenario.rules[denier].counts_all_clients && !self.has_capacity(denier, reply, admitted)
+                || self.scenario.rules[denier].counts_all_clients
+                    && !self.has_capacity(denier, reply, admitted)
             {
                 continue;
             }
             self.stats.early_denials += 1;
             let is_permitted = self.fault_class != FaultClass::FullTable
-                && (self.is_from_faulty_node(reply) || reply.request.at <= *first.get_or_insert(reply.at) + GRACE_PERIOD);
+                && (self.is_from_faulty_node(reply)
+                    || reply.request.at <= *first.get_or_insert(reply.at) + GRACE_PERIOD);
             self.record_deviation(
                 "early denial",
                 self.overlaps_fault(reply) && is_permitted,
@@ -320,8 +339,10 @@ impl Checker<'_> {
                 && reply.request.at >= latest.at + replication
                 && reply.at + MS < earliest.at + lasts
             {
-                let is_delayed = reply.at >= self.fault_interval.start && earliest.at < self.fault_interval.end;
-                let has_ended = reply.request.at >= self.fault_interval.end && latest.at >= self.fault_interval.end;
+                let is_delayed =
+                    reply.at >= self.fault_interval.start && earliest.at < self.fault_interval.end;
+                let has_ended =
+                    reply.request.at >= self.fault_interval.end && latest.at >= self.fault_interval.end;
                 self.record_deviation(
                     "missed ban",
                     is_delayed && !has_ended && self.fault_class != FaultClass::FullTable,
@@ -441,7 +462,10 @@ impl Checker<'_> {
         let waits = Vec::from_iter(prompt.map(|reply| reply.at - reply.request.at));
         let stats = &mut *self.stats;
         stats.waits.extend(waits);
-        stats.over_admission = (stats.over_admission.0 + self.over_admission, stats.over_admission.1.max(self.over_admission));
+        stats.over_admission = (
+            stats.over_admission.0 + self.over_admission,
+            stats.over_admission.1.max(self.over_admission),
+        );
         (stats.datagrams, stats.runs) = (stats.datagrams + run.datagrams, stats.runs + 1);
     }
 }

@@ -52,7 +52,7 @@ pub(super) struct LimitModel {
     pub(super) reset_interval: Option<Range<Duration>>,
     /// The time that a count needs to reach all nodes. A bucket can charge a request that late.
     pub(super) replication_delay: Duration,
-    /// The tokens that a bucket gains in this time can be in transit, in addition to the burst.
+    /// The allowance for tokens in transit, as a refill time. These tokens come in addition to the burst.
     pub(super) refill_slack: Duration,
 }
 
@@ -100,7 +100,7 @@ impl LimitModel {
         one.size.min(other.size) as f64
     }
 
-    /// Returns the tokens gained during `span`, if a rate change applies at the start of its interval and if it applies at the
+    /// Returns two amounts of tokens gained during `span`: with a rate change applied at the start of its interval, and at the
     /// end.
     fn refills(&self, span: Range<Duration>) -> [f64; 2] {
         let (during, after) = self.limit_change.clone().unwrap_or((span.clone(), self.limit));
@@ -158,7 +158,11 @@ impl LimitModel {
                 one.max(other)
             };
             let missing = max_deficit(taken.iter().copied(), refill);
-            let Some((during, after)) = self.limit_change.as_ref().filter(|(during, _)| now >= during.start) else {
+            let Some((during, after)) = self
+                .limit_change
+                .as_ref()
+                .filter(|(during, _)| now >= during.start)
+            else {
                 return missing;
             };
             // A smaller burst empties the bucket, but adds no debt.
@@ -187,7 +191,10 @@ impl LimitModel {
         if limit.kind == LimitType::Concurrency {
             return 1.0 + others.filter(|other| other.ended_at >= request.sent_at).count() as f64;
         }
-        let reset = self.reset_interval.as_ref().filter(|reset| request.sent_at >= reset.end);
+        let reset = self
+            .reset_interval
+            .as_ref()
+            .filter(|reset| request.sent_at >= reset.end);
         let others = others.filter(|other| reset.is_none_or(|reset| other.replicated_at >= reset.start));
         let hits = |other: &Usage| match () {
             () if other.replicated_at <= request.sent_at => other.cost as f64,
@@ -199,10 +206,13 @@ impl LimitModel {
                 () => other.ended_at,
             };
             let taken = others.map(|other| (taken_at(&other), hits(&other)));
-            return max_deficit(taken.chain([(request.sent_at, request.provisional_hits as f64)]), |from| {
-                let [one, other] = self.refills(from + self.replication_delay..request.sent_at);
-                one.min(other)
-            });
+            return max_deficit(
+                taken.chain([(request.sent_at, request.provisional_hits as f64)]),
+                |from| {
+                    let [one, other] = self.refills(from + self.replication_delay..request.sent_at);
+                    one.min(other)
+                },
+            );
         }
         let weight = |other: &Usage| match () {
             () if limit.window_index(other.decided_at)

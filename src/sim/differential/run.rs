@@ -137,7 +137,11 @@ fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
 }
 
 fn cpu(scenario: &Scenario, node: usize) -> Cpu {
-    let (mut cpu, during, variant) = (Cpu::default(), scenario.situation_interval.clone(), scenario.seed / 12);
+    let (mut cpu, during, variant) = (
+        Cpu::default(),
+        scenario.situation_interval.clone(),
+        scenario.seed / 12,
+    );
     cpu.time_per_byte = TIME_PER_BYTE;
     cpu.throttled_time_per_byte = Duration::from_nanos(SLOW_NANOS_PER_BYTE[(variant % 3) as usize]);
     match scenario.situation {
@@ -372,7 +376,10 @@ impl<'s> Runner<'s> {
             at.limiter.set_rules(rules, wall);
         } else {
             for client in self.even_numbered_clients() {
-                let client = (ClientId::new(family_id(&rules[0]), client_key(client)), String::new());
+                let client = (
+                    ClientId::new(family_id(&rules[0]), client_key(client)),
+                    String::new(),
+                );
                 let (limits, until) = (vec![rules[0].windows[0]], wall.plus(600 * SECOND));
                 let written = at
                     .limiter
@@ -436,7 +443,11 @@ impl<'s> Runner<'s> {
             .enumerate()
             .map(|(index, rule)| Charge {
                 rule: index,
-                key: client_key(if rule.counts_all_clients { u64::MAX } else { arrival.client }),
+                key: client_key(if rule.counts_all_clients {
+                    u64::MAX
+                } else {
+                    arrival.client
+                }),
                 hits: Hits::try_new(arrival.hits).unwrap(),
             });
         let request = Request {

@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use super::model::{PICK_END, Limit, LimitModel, LimitType, PickTime, SingleNode, Usage};
+use super::model::{Limit, LimitModel, LimitType, PICK_END, PickTime, SingleNode, Usage};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
@@ -17,7 +17,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const START_TIME: Duration = Duration::from_secs(6);
 /// The default of `sync.tick`, with its jitter. A node sends its counts within this time.
 pub(super) const TICK: Duration = Duration::from_millis(110);
-/// The time for which a node denies requests based on an arbiter's last reply, and so can miss a reset or a change.
+/// The time for which a node reuses an arbiter's last reply to deny requests. Meanwhile it can miss a reset or a limit change.
 const ARBITER_REPLY_TTL: Duration = Duration::from_millis(250);
 /// The number of denials that trigger a ban.
 pub(super) const DENIALS_PER_BAN: usize = 5;
@@ -214,8 +214,10 @@ impl Scenario {
     /// Returns the model of rule `index` for `client`.
     pub(super) fn model(&self, index: usize, client: u64) -> LimitModel {
         let (rule, is_even) = (&self.rules[index], client.is_multiple_of(2));
-        let during = self.situation_interval.start..self.situation_interval.end + ARBITER_REPLY_TTL + self.round_trip;
-        let is_changed = self.situation == Situation::LimitChange && index == 0 && (self.limit_change.1 || is_even);
+        let during =
+            self.situation_interval.start..self.situation_interval.end + ARBITER_REPLY_TTL + self.round_trip;
+        let is_changed =
+            self.situation == Situation::LimitChange && index == 0 && (self.limit_change.1 || is_even);
         let is_reset = self.situation == Situation::Reset && is_even && !rule.counts_all_clients;
         // Queued requests catch up on 50 ms of the rate.
         let catch_up = rule.queue_wait.map_or(MS, |_| 50 * MS);
@@ -229,7 +231,10 @@ impl Scenario {
     }
 
     pub(super) fn client_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
-        self.rules.iter().enumerate().filter(|(_, rule)| !rule.counts_all_clients)
+        self.rules
+            .iter()
+            .enumerate()
+            .filter(|(_, rule)| !rule.counts_all_clients)
     }
 
     pub(super) fn reference_limiter(&self, client: u64, wait: Duration, moment: PickTime) -> SingleNode {
@@ -343,7 +348,8 @@ impl Scenario {
     fn add_shared_rule(&mut self, rng: &mut SmallRng) {
         let mut admitted = Vec::new();
         for client in 0..=self.arrivals.iter().map(|arrival| arrival.client).max().unwrap() {
-            let mut one_node = self.reference_limiter(client, self.rules[0].queue_wait.unwrap_or_default(), PICK_END);
+            let mut one_node =
+                self.reference_limiter(client, self.rules[0].queue_wait.unwrap_or_default(), PICK_END);
             for request in self.arrivals.iter().filter(|arrival| arrival.client == client) {
                 let at = one_node.admit(request.at, |index, at| request.usage(&self.rules[index], at));
                 admitted
@@ -467,8 +473,12 @@ fn affected(rng: &mut SmallRng, situation: Situation, nodes: usize) -> Vec<usize
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nodes, situation, affected, during) =
-            (self.nodes, self.situation, &self.affected_nodes, &self.situation_interval);
+        let (nodes, situation, affected, during) = (
+            self.nodes,
+            self.situation,
+            &self.affected_nodes,
+            &self.situation_interval,
+        );
         write!(
             f,
             "{nodes} nodes {:?} apart, {situation:?} of {affected:?} at {during:?}",

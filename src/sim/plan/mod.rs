@@ -371,7 +371,10 @@ impl PlanRun<'_> {
 
     fn offer(&mut self, node: usize, key: KeyHash) -> Result<(), PlanError> {
         if let Some(exact) = &self.initial_limiter {
-            let (limiter, admitted) = self.exact_limiters.entry(key).or_insert_with(|| (exact.clone(), 0));
+            let (limiter, admitted) = self
+                .exact_limiters
+                .entry(key)
+                .or_insert_with(|| (exact.clone(), 0));
             *admitted += u64::from(limiter.try_admit(self.world.now()));
         } else {
             let period = self.plan.limit.period;
@@ -415,7 +418,11 @@ impl PlanRun<'_> {
             return (ideal, ratios.fold(0.0, f64::max));
         }
         let limit = self.plan.limit.limit.hits();
-        let ideal = self.offered_by_row.values().map(|offered| (*offered).min(limit)).sum();
+        let ideal = self
+            .offered_by_row
+            .values()
+            .map(|offered| (*offered).min(limit))
+            .sum();
         let oracle = &self.world.oracle;
         let most = self.offered_by_row.keys().map(|row| oracle.admitted(row)).max();
         (ideal, most.unwrap_or(0) as f64 / limit as f64)

@@ -1,4 +1,4 @@
-//! The exchanges that have concurrency slots or holds, as the upstream would count them.
+//! Tracks the admitted requests in flight that have concurrency slots or provisional charges (holds).
 
 use std::collections::BTreeMap;
 

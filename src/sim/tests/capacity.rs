@@ -169,7 +169,9 @@ fn a_table_three_times_over_admits_new_clients_and_limits_heavy_ones() {
             cluster.run(MS);
         }
         cluster.run(300 * MS);
-        assert!((0..nodes).all(|node| cluster.capacity_loss_count(node, CapacityLoss::CounterEvicted) >= 2_048));
+        assert!(
+            (0..nodes).all(|node| cluster.capacity_loss_count(node, CapacityLoss::CounterEvicted) >= 2_048)
+        );
         assert!(
             (0..3_072).all(|visitor| cluster.admitted(0, visitor) == 1 + visitor % 3),
             "{nodes} nodes"
@@ -334,7 +336,7 @@ fn a_small_cluster_and_a_single_client_keep_an_exact_countdown() {
     }
 }
 
-/// The bound on the ledgers that an arbiter keeps while they are idle, and on the requests that wait for leases.
+/// The maximum number of idle ledgers on an arbiter, and of requests that wait for leases.
 const LEASE_STATE_MAX: u64 = 1 << 16;
 
 #[test]

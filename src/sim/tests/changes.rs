@@ -46,7 +46,10 @@ fn send(cluster: &mut Cluster, rng: &mut SmallRng, client: usize, requests: u64)
             *nodes.choose(rng).unwrap(),
             Request::single(charge, Duration::ZERO),
         );
-        cluster.world.arrive_with_duration(node, request, Duration::ZERO).unwrap();
+        cluster
+            .world
+            .arrive_with_duration(node, request, Duration::ZERO)
+            .unwrap();
     }
     cluster.drain();
     cluster.admitted() - before

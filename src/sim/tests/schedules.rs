@@ -153,7 +153,10 @@ fn gossip_admits_no_more_than_the_documented_bound_above_the_limit() {
     for seed in first..first + count {
         let mut rng = SmallRng::seed_from_u64(seed);
         let bounded = SteadyLoad::random(&mut rng);
-        let (excess, most) = (bounded.over_admission(&mut rng, seed), bounded.over_admission_max());
+        let (excess, most) = (
+            bounded.over_admission(&mut rng, seed),
+            bounded.over_admission_max(),
+        );
         assert!(
             excess as f64 <= most,
             "seed {seed}: {excess} above {} at {:.0}/s, the bound is {most:.1}: {:?} {:?}",

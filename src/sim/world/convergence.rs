@@ -173,7 +173,11 @@ impl World {
         }
         promised.retain(|_, (version, _)| *version <= claim.confirmed);
         for (version, released) in promised.into_values() {
-            let PublishedRow { owner: subject, row, count } = released;
+            let PublishedRow {
+                owner: subject,
+                row,
+                count,
+            } = released;
             let behind_hole = claim.hole.is_some_and(|hole| hole <= version);
             let over = wall.is_some_and(|wall| row.window.end <= wall);
             if behind_hole || over || *subject == at.replica || self.table_checker.was_evicted(row) {

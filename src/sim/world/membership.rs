@@ -30,7 +30,10 @@ impl World {
 
     fn is_serving(&self, node: usize) -> bool {
         let at = &self.nodes[node];
-        let stays = at.bounded.as_ref().is_none_or(|s| s.leave_stage == LeaveStage::Staying);
+        let stays = at
+            .bounded
+            .as_ref()
+            .is_none_or(|s| s.leave_stage == LeaveStage::Staying);
         at.alive && !at.is_hostile && stays
     }
 

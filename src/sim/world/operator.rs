@@ -90,7 +90,7 @@ impl World {
         self.flush(node);
     }
 
-    /// Returns whether another node may start. Too many nodes that know of no active group could found a second one
+    /// Returns whether another node may start. If too many nodes are unaware of the active group, they could form a second one
     /// (docs/internals/bounded.md, §3.1).
     pub(crate) fn may_start_node(&self) -> bool {
         // If one node can found a group alone, it first listens for others.

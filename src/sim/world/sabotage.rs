@@ -25,7 +25,11 @@ impl World {
                 continue;
             };
             let me = self.nodes[node].replica.clone();
-            let known = self.mailbox.refunded_grants.entry((me, transfer.key, to)).or_default();
+            let known = self
+                .mailbox
+                .refunded_grants
+                .entry((me, transfer.key, to))
+                .or_default();
             let more = answer.granted.saturating_sub(*known);
             *known += more;
             let counters = self.nodes[node].limiter.counters();

@@ -215,7 +215,10 @@ impl World {
                 window: state.window,
                 key: at.limiter.counters().present_key(id, state.window, key),
             };
-            touched.push(TouchedRow { row, count_in_frame: None });
+            touched.push(TouchedRow {
+                row,
+                count_in_frame: None,
+            });
         }
         if decision.outcome == Outcome::Admitted {
             for touched in &touched {
@@ -267,7 +270,10 @@ impl World {
                 .id(state.period)
                 .resets_of(key, state.window);
             self.oracle.count(row, &at.replica, 1);
-            touched.push(TouchedRow { row, count_in_frame: None });
+            touched.push(TouchedRow {
+                row,
+                count_in_frame: None,
+            });
         }
         self.add_trace(|| format!("n{node} resets key {:x}", key.0 & 0xffff));
         self.nodes[node].replication.handle_local_change(now);
@@ -339,7 +345,11 @@ impl World {
         if !self.is_alive(node) {
             return;
         }
-        let seems_dead = |peer: &Node| peer.cpu.as_ref().is_some_and(|cpu| cpu.is_declared_dead(self.now));
+        let seems_dead = |peer: &Node| {
+            peer.cpu
+                .as_ref()
+                .is_some_and(|cpu| cpu.is_declared_dead(self.now))
+        };
         let live: Vec<_> = (0..self.nodes.len())
             .filter(|peer| self.nodes[*peer].alive && !seems_dead(&self.nodes[*peer]))
             .filter(|peer| *peer != node && !self.network.is_cut(*peer, node))

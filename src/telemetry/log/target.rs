@@ -80,7 +80,7 @@ const MOVED_MODULES: &[(&str, &str)] = &[
     ("telemetry::output::writer", "io::output::writer"),
 ];
 
-/// Returns the path under which `module` was released, without the prefix `weir_`.
+/// Returns the module path to use in the log target of `module`: its original path, without the prefix `weir_`.
 #[must_use]
 pub const fn released_module(module: &'static str) -> &'static str {
     let (_, module) = module.split_at("weir_".len());

@@ -181,7 +181,8 @@ pub fn stdout() -> io::Result<File> {
     Ok(io::stdout().as_fd().try_clone_to_owned()?.into())
 }
 
-/// Prints `lines` to standard output in one write. With working readers, they follow the earlier log lines and precede later output.
+/// Prints `lines` to standard output in one write. Unless a reader has stalled, they appear after earlier log lines and before
+/// later output.
 ///
 /// # Errors
 /// The process has no free file descriptor or thread.

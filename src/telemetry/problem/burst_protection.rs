@@ -11,7 +11,7 @@ use super::finding::{Finding, Urgency};
 const ROUND_TRIPS_PER_WAIT: f64 = 2.5;
 
 /// Why a burst can exceed a limit in gossip mode.
-// This enum is released, so further reasons are variants of `Problem`.
+// This enum is public API, so further reasons are variants of `Problem`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

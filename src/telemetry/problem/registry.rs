@@ -114,7 +114,8 @@ impl Registry {
             return;
         }
         let entry = self.by_code.entry(code).or_default();
-        if entry.logged_problems != problems && (entry.logged_problems.is_empty() || now.since(entry.logged_at) >= LOG_INTERVAL)
+        if entry.logged_problems != problems
+            && (entry.logged_problems.is_empty() || now.since(entry.logged_at) >= LOG_INTERVAL)
         {
             problems
                 .iter()

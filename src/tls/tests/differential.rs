@@ -282,7 +282,8 @@ fn chain(seed: u64, keys: &[KeyPair]) -> Chain {
             .map(|ca| ca.der.clone())
             .collect(),
         trusted: vec![anchor.der.clone()],
-        is_directly_trusted: length == 1 || length == listed + 2 && has_direct_form && !anchor.has_name_constraints,
+        is_directly_trusted: length == 1
+            || length == listed + 2 && has_direct_form && !anchor.has_name_constraints,
     }
 }
 

@@ -219,7 +219,12 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
         (openssl_req("*.test", "", None), None, "ok", "ok"),
         (version_1_cert("app.test", None), None, "ok", "ok"),
         (signed(SAN_OPTION), Some(&ca), "ok", "ok"),
-        (signed(&format!("{SAN_OPTION} {LEAF_OPTION}")), Some(&ca), "ok", "ok"),
+        (
+            signed(&format!("{SAN_OPTION} {LEAF_OPTION}")),
+            Some(&ca),
+            "ok",
+            "ok",
+        ),
         (signed(""), Some(&ca), no_name, "ok"),
         (version_1_cert("app.test", Some(&ca)), Some(&ca), no_name, "ok"),
         (

@@ -136,7 +136,10 @@ async fn in_bounded_mode_a_changed_limit_holds_for_the_next_window_that_starts_a
             .await
             .unwrap();
         assert!(said.contains(", active"), "{said}");
-        let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+        let window = cluster
+            .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+            .await
+            .next();
         let client = format!("client of {limit}");
         let tally = Flood::new(&client, cluster.addresses(), window);
         let tally = tally.pause(Duration::from_millis(10)).run().await;

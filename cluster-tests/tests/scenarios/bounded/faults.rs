@@ -16,7 +16,10 @@ const PAUSE: Duration = Duration::from_millis(48);
 #[tokio::test]
 async fn a_node_that_crashes_and_returns_in_mid_window_spends_nothing_twice() {
     let mut cluster = cluster(LIMIT, WINDOW).start().await;
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     let load = tokio::spawn(flood(&cluster, "crash", window).run());
     admitted(&cluster, "crash", LIMIT / 3).await;
     cluster.nodes[2].kill();
@@ -30,7 +33,10 @@ async fn a_node_that_crashes_and_returns_in_mid_window_spends_nothing_twice() {
         "two thirds are shares of others: {admitted}"
     );
 
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     let tally = flood(&cluster, "afterwards", window).run().await;
     assert_limit_used(check_tally(&cluster, "afterwards", &tally, LIMIT, window), LIMIT);
 }
@@ -51,7 +57,10 @@ async fn a_partition_of_two_and_two_admits_no_more_than_the_limit() {
 /// every node has a share again soon.
 async fn partition(nodes: usize, islands: &[&[usize]]) {
     let cluster = cluster(LIMIT, WINDOW).nodes(nodes).on_hosts(nodes).start().await;
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     let load = tokio::spawn(flood(&cluster, "cut", window).run());
     admitted(&cluster, "cut", LIMIT / 4).await;
     cluster.network().partition(islands);
@@ -73,7 +82,10 @@ async fn partition(nodes: usize, islands: &[&[usize]]) {
     let tally = load.await.expect("the load does not panic");
     let _ = check_tally(&cluster, "healing", &tally, LIMIT, window);
 
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     let tally: Tally = flood(&cluster, "healed", window).run().await;
     assert_limit_used(check_tally(&cluster, "healed", &tally, LIMIT, window), LIMIT);
 }

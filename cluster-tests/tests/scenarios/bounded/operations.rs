@@ -23,17 +23,26 @@ async fn a_single_node_serves_at_once_and_admits_exactly_the_limit() {
 #[tokio::test]
 async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once_that_is_forgotten() {
     let mut cluster = cluster(LIMIT, WINDOW).nodes(2).start().await;
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     let tally = flood(&cluster, "both", window).await;
     assert_limit_used(check_tally(&cluster, "both", &tally, LIMIT, window), LIMIT);
 
     cluster.nodes[1].kill();
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     let tally = flood(&cluster, "half", window).await;
     assert_eq!(check_tally(&cluster, "half", &tally, LIMIT, window), LIMIT / 2);
 
     roster(&cluster, &["forget", "b"]).await;
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     // The lost node shares the windows that start within the skew after it was forgotten.
     let window = window.next();
     let tally = flood(&cluster, "all", window).await;
@@ -45,7 +54,10 @@ async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once
 async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
     const WINDOW: Duration = Duration::from_secs(10);
     let mut cluster = cluster(LIMIT, WINDOW).start().await;
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     window.await_start().await;
     let mut client = Client::new("client");
     let mut tally = client.round_robin(&cluster.nodes, 60).await;
@@ -71,7 +83,10 @@ async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
     let admitted = check_tally(&cluster, "client", &tally, LIMIT, window);
     assert!(admitted >= 60, "{admitted}");
 
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     let tally = flood(&cluster, "back", window).await;
     assert_limit_used(check_tally(&cluster, "back", &tally, LIMIT, window), LIMIT);
 }

@@ -13,7 +13,10 @@ const LIMIT: u64 = 500;
 #[tokio::test]
 async fn a_rolling_restart_within_one_window_neither_exceeds_the_limit_nor_loses_it() {
     let mut cluster = cluster(LIMIT, WINDOW).start().await;
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     // Three times the limit over the whole window, so that most of it is unspent while nodes go.
     let flood = Flood::new("rolling", cluster.addresses(), window)
         .clients(12)

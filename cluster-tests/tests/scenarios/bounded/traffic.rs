@@ -121,7 +121,10 @@ async fn offer(
     clients: usize,
     requests: usize,
 ) -> u64 {
-    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
+    let window = cluster
+        .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
+        .await
+        .next();
     let flood = Flood::new(identity, nodes, window)
         .clients(clients)
         .requests(requests);

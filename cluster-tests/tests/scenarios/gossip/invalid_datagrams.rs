@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use cluster_tests::gossip::sender::{ExternalSender, with_flipped_bit, with_huge_length, random_bytes, truncated};
+use cluster_tests::gossip::sender::{
+    ExternalSender, random_bytes, truncated, with_flipped_bit, with_huge_length,
+};
 use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, binary, wait_until};
 use rand::rngs::StdRng;

@@ -133,7 +133,10 @@ async fn an_open_node_is_refused_by_a_sealed_cluster() {
         .args(&["--gossip-key-file", key_file])
         .start()
         .await;
-    cluster.add_node_with(&["--join-grace", "500ms"]).await_ready().await;
+    cluster
+        .add_node_with(&["--join-grace", "500ms"])
+        .await_ready()
+        .await;
     stays_outside(cluster, "protection_mismatch").await;
 }
 

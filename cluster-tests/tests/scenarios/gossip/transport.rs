@@ -12,7 +12,10 @@ async fn no_datagram_of_membership_or_counts_is_longer_than_1200_bytes() {
     let traffic = traffic_of_a_joiner(&[]).await;
     assert!(traffic.datagram_bytes_peak <= DATAGRAM_BYTES, "{traffic:?}");
     // Rows filled their datagrams. Without a key these are 36 bytes shorter than with one.
-    assert!(traffic.datagram_bytes_peak > DATAGRAM_BYTES * 3 / 4, "{traffic:?}");
+    assert!(
+        traffic.datagram_bytes_peak > DATAGRAM_BYTES * 3 / 4,
+        "{traffic:?}"
+    );
 }
 
 #[tokio::test]

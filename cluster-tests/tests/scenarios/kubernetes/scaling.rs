@@ -285,7 +285,11 @@ async fn change_bounded(hosts: usize, change: impl AsyncFnOnce(&mut Pods, &LoadB
     tokio::join!(script, call(), call(), call(), call());
     let tally = tally.into_inner();
     println!("by window: {:?}", tally.windows());
-    assert!(tally.unexpected_statuses().is_empty(), "{:?}", tally.unexpected_statuses());
+    assert!(
+        tally.unexpected_statuses().is_empty(),
+        "{:?}",
+        tally.unexpected_statuses()
+    );
     let most = tally.windows().values().map(|count| count.admitted).max();
     assert!(
         most <= Some(limit),
@@ -336,7 +340,12 @@ async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
         }
     })
     .await;
-    assert!(pods.all[0].check_has_share(Window::current(PERIOD)).await.is_err());
+    assert!(
+        pods.all[0]
+            .check_has_share(Window::current(PERIOD))
+            .await
+            .is_err()
+    );
 
     pods.publish(0..1);
     wait_until("it is alone, and founds", DEADLINE, async || {

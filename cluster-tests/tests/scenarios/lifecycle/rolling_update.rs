@@ -51,7 +51,11 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
     );
     cluster.await_formed().await;
     cluster.await_count(IDENTITY).await;
-    let node_ids: Vec<&str> = caller.response_counts().keys().map(|(node, _)| node.as_str()).collect();
+    let node_ids: Vec<&str> = caller
+        .response_counts()
+        .keys()
+        .map(|(node, _)| node.as_str())
+        .collect();
     assert_eq!(
         node_ids,
         ["a", "a", "b", "b", "c", "c"],

@@ -35,7 +35,11 @@ fn replace_plans(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: Uni
         let is_tier = name != "plan";
         let mut rule = Rule::new(
             name,
-            limits(if is_tier { PLAN_LIMITS.choose(rng).unwrap() } else { own }),
+            limits(if is_tier {
+                PLAN_LIMITS.choose(rng).unwrap()
+            } else {
+                own
+            }),
         );
         rule.overrides = is_tier.then(|| "plan".to_owned());
         rule.options.hits.response_header = is_settled.then_some(HOST);
@@ -56,7 +60,11 @@ fn replace_plans(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: Uni
 }
 
 /// Returns the client, tier, usage and limit of each row of the minute that contains `time`.
-async fn usage_rows(node: &Arc<dyn Node>, time: UnixMillis, now: UnixMillis) -> Vec<(u128, Arc<str>, u64, u64)> {
+async fn usage_rows(
+    node: &Arc<dyn Node>,
+    time: UnixMillis,
+    now: UnixMillis,
+) -> Vec<(u128, Arc<str>, u64, u64)> {
     let window = move |period: Period| (period == Period::Minute).then(|| period.window_at(time));
     let rule = (node.limiter().rules(), "plan".to_owned());
     let entries = metered::read(node, &TableScanner::new(), rule, now, window, |_, _| true).await;

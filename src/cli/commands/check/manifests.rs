@@ -45,7 +45,9 @@ pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode>
         for warning in &report.warnings {
             print_err(format_args!("warning: {}", blank_control_chars(warning)));
         }
-        errors.iter().for_each(|error| print_err(blank_control_chars(error)));
+        errors
+            .iter()
+            .for_each(|error| print_err(blank_control_chars(error)));
     }
     Ok(if is_ok {
         ExitCode::SUCCESS

@@ -50,8 +50,13 @@ pub(super) fn format_usage(limit: &LimitView, units: &RuleUnits) -> String {
     }
 }
 
-/// Formats `count` of a `limit` in its unit. `period` is that of [`LimitView`].
-pub(super) fn format_amount(units: &RuleUnits, rule: &str, (count, limit): (u64, u64), period: &str) -> String {
+/// Formats `count` out of `limit` in the unit of `rule`. `period` is the value of [`LimitView::period`].
+pub(super) fn format_amount(
+    units: &RuleUnits,
+    rule: &str,
+    (count, limit): (u64, u64),
+    period: &str,
+) -> String {
     let [count, limit] = [count, limit].map(|number| units.format_number(rule, period, number));
     match period {
         "rate" if units.counts_money(rule) => format!("{count} of {limit} burst"),

@@ -79,7 +79,9 @@ impl Ranking {
 
     fn merge(&mut self, remote: ClusterRanking) {
         // If the admin APIs listen on loopback, every peer's address leads to the node on this machine.
-        let is_new = remote.node_id.is_none_or(|node| self.reporting_nodes.insert(node));
+        let is_new = remote
+            .node_id
+            .is_none_or(|node| self.reporting_nodes.insert(node));
         let counter = |limit: &LimitView| {
             (
                 limit.key.clone(),
@@ -102,7 +104,10 @@ impl Ranking {
                     .take()
                     .or_else(|| peer_ranking.counted.name.clone());
                 // A queue is local, and a node without requests can lag behind on slots and tokens.
-                if is_new && !is_window(&peer_ranking.counted) && peer_ranking.counted.total > ranked.counted.total {
+                if is_new
+                    && !is_window(&peer_ranking.counted)
+                    && peer_ranking.counted.total > ranked.counted.total
+                {
                     ranked.counted = peer_ranking.counted;
                 }
                 ranked.counted.name = name;

@@ -27,7 +27,7 @@ impl RuleUnits {
         }
     }
 
-    /// Joins the texts of some `format_limits` of `rule`.
+    /// Formats `limits` in the unit of `rule`, and joins them.
     pub(super) fn format_limits(&self, rule: &str, limits: &[String]) -> String {
         let in_unit = |text: &String| match text.parse() {
             Ok(limit) if self.counts_money(rule) => Money::limit_text(limit),

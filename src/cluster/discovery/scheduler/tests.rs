@@ -44,7 +44,14 @@ fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
     let mut search = Scheduler::new(&["10.0.0.9:7946".to_owned()], &service_names(), node_address(1));
     search.handle_live_peers([node_address(2)], Duration::ZERO);
     search.add_local_address(node_address(5));
-    let shown = vec![node_address(1), node_address(2), node_address(3), mapped, node_address(4), node_address(5)];
+    let shown = vec![
+        node_address(1),
+        node_address(2),
+        node_address(3),
+        mapped,
+        node_address(4),
+        node_address(5),
+    ];
     assert_eq!(
         answer_query(&mut search, Ok(shown), &mut rng),
         [node_address(3), node_address(4), node_address(9)]
@@ -73,7 +80,10 @@ fn an_incomplete_answer_never_shows_that_a_node_is_alone() {
 fn this_node_counts_as_an_address_whether_or_not_the_seeds_list_it() {
     for (seeds, addresses) in [(&[][..], 0), (&[1], 1), (&[2], 2), (&[1, 2], 2), (&[2, 3], 3)] {
         let seeds: Vec<_> = seeds.iter().map(|seed| node_address(*seed).to_string()).collect();
-        assert_eq!(Scheduler::new(&seeds, &[], node_address(1)).status().addresses, addresses);
+        assert_eq!(
+            Scheduler::new(&seeds, &[], node_address(1)).status().addresses,
+            addresses
+        );
     }
 }
 
@@ -107,12 +117,18 @@ fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
         assert_eq!(answer_query(&mut search, answer, &mut rng), []);
         assert!(!search.status().lists_only_self);
     }
-    assert_eq!(answer_query(&mut search, Ok(vec![node_address(2)]), &mut rng), [node_address(2)]);
+    assert_eq!(
+        answer_query(&mut search, Ok(vec![node_address(2)]), &mut rng),
+        [node_address(2)]
+    );
     for answer in nothing {
         assert_eq!(answer_query(&mut search, answer, &mut rng), [node_address(2)]);
         assert!(search.status().names[0].error.is_some());
     }
-    assert_eq!(answer_query(&mut search, Ok(vec![node_address(3)]), &mut rng), [node_address(3)]);
+    assert_eq!(
+        answer_query(&mut search, Ok(vec![node_address(3)]), &mut rng),
+        [node_address(3)]
+    );
     let status = search.status();
     assert_eq!(status.names[0].error, None);
     assert_eq!(status.lookups, [("answered", 2), ("nothing", 4), ("failed", 2)]);
@@ -123,9 +139,17 @@ fn a_node_is_alone_once_two_answers_show_nobody_else() {
     let mut rng = StdRng::seed_from_u64(1);
     assert!(Scheduler::new(&[], &[], node_address(1)).status().lists_only_self);
     let own = [node_address(1).to_string()];
-    assert!(Scheduler::new(&own, &[], node_address(1)).status().lists_only_self);
+    assert!(
+        Scheduler::new(&own, &[], node_address(1))
+            .status()
+            .lists_only_self
+    );
     let other = [node_address(2).to_string()];
-    assert!(!Scheduler::new(&other, &[], node_address(1)).status().lists_only_self);
+    assert!(
+        !Scheduler::new(&other, &[], node_address(1))
+            .status()
+            .lists_only_self
+    );
 
     let mut search = Scheduler::new(&own, &service_names(), node_address(1));
     assert_eq!(search.status().listed_nodes, None);
@@ -154,7 +178,14 @@ fn nodes_with_an_address_of_each_family_are_counted_once() {
     search.add_local_address(v6(1));
     answer_query(
         &mut search,
-        Ok(vec![node_address(1), node_address(2), node_address(3), v6(1), v6(2), v6(3)]),
+        Ok(vec![
+            node_address(1),
+            node_address(2),
+            node_address(3),
+            v6(1),
+            v6(2),
+            v6(3),
+        ]),
         &mut rng,
     );
     assert_eq!(search.status().listed_nodes, Some(3));
@@ -332,7 +363,8 @@ impl Simulation {
                 } else {
                     self.answer(has_faults)
                 };
-                self.pending_answers.push((node_address, node, question.index, answer));
+                self.pending_answers
+                    .push((node_address, node, question.index, answer));
             }
             while let Some(address) = self.nodes[node].scheduler.poll_contact() {
                 self.contact(node, address, has_faults);
@@ -533,6 +565,8 @@ fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
         };
         assert!(lookups <= max, "seed {seed}: {nodes} nodes asked {lookups} times");
     }
-    println!("{apart} of 3000 towns were apart when all were shown; the last met after {longest_merge_time:?}");
+    println!(
+        "{apart} of 3000 towns were apart when all were shown; the last met after {longest_merge_time:?}"
+    );
     assert!(apart > 1_000, "the trouble separated {apart} towns only");
 }

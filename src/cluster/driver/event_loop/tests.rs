@@ -1,4 +1,4 @@
-//! The guarantees of the event loop to requests that wait for it.
+//! Tests that the event loop completes the flushes that requests wait for.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::task::{Context, Waker};

@@ -369,7 +369,10 @@ impl TestCluster {
 
     async fn wait_for_peers(&mut self, others: usize) {
         self.wait_until(&format!("all see {others} others"), |together| {
-            together.nodes.iter().all(|life| *life.peer_count.borrow() == others)
+            together
+                .nodes
+                .iter()
+                .all(|life| *life.peer_count.borrow() == others)
         })
         .await;
     }
@@ -418,7 +421,11 @@ async fn run_fault_scenario(seed: u64) -> DroppedPackets {
     together.send_hits(200, 0..5).await;
     together
         .wait_until("each side sees itself alone", |together| {
-            let seen: Vec<usize> = together.nodes.iter().map(|life| *life.peer_count.borrow()).collect();
+            let seen: Vec<usize> = together
+                .nodes
+                .iter()
+                .map(|life| *life.peer_count.borrow())
+                .collect();
             seen == [2, 2, 2, 1, 1]
         })
         .await;

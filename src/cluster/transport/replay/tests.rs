@@ -76,7 +76,9 @@ impl World {
     fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         Self {
-            nodes: (0..NODE_COUNT).map(|_| Node::new(&mut rng, Duration::ZERO)).collect(),
+            nodes: (0..NODE_COUNT)
+                .map(|_| Node::new(&mut rng, Duration::ZERO))
+                .collect(),
             rng,
             now: Duration::ZERO,
             envelope: envelope(KEYRINGS[0]),
@@ -175,7 +177,10 @@ impl World {
         let message = u64::from_be_bytes(plaintext[1..9].try_into().unwrap());
         let sent_at = self.send_times[usize::try_from(message).unwrap()];
         let node = &mut self.nodes[by];
-        assert!(node.accepted_messages.insert(message), "{message} was taken twice");
+        assert!(
+            node.accepted_messages.insert(message),
+            "{message} was taken twice"
+        );
         let age = self.now - sent_at;
         assert!(age <= ACCEPTED_AGE_MAX, "{message} is {age:?} old");
         let before_birth = node.started_at.saturating_sub(sent_at);
@@ -227,7 +232,11 @@ fn whatever_is_replayed_every_message_between_living_nodes_is_taken_once() {
         (0..100).for_each(|_| world.step());
         // A copy for somebody else that is still young is taken there, too.
         let addressed = world.send_times.len();
-        assert!(world.accepted_count >= addressed, "{} of {addressed}", world.accepted_count);
+        assert!(
+            world.accepted_count >= addressed,
+            "{} of {addressed}",
+            world.accepted_count
+        );
         assert!(world.replays > 1_000);
     }
 }
@@ -287,7 +296,10 @@ fn a_flood_of_recordings_leaves_nothing_but_counts() {
             sequence: number,
         };
         guard.check(stamp, ATTACKER, &[0; 4_000], Duration::ZERO, &mut rng);
-        assert!(guard.pending_datagrams.len() <= PENDING_DATAGRAMS_MAX && guard.pending_bytes <= PENDING_BYTES_MAX);
+        assert!(
+            guard.pending_datagrams.len() <= PENDING_DATAGRAMS_MAX
+                && guard.pending_bytes <= PENDING_BYTES_MAX
+        );
         assert!(guard.challenges.len() <= CHALLENGES_MAX);
     }
     let refused = guard.tick(0, Duration::ZERO).unverified + guard.tick(0, PENDING_AGE_MAX * 2).unverified;

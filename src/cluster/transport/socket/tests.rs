@@ -126,9 +126,15 @@ async fn a_frame_fills_a_datagram_to_the_last_byte_and_one_byte_more_is_not_sent
     let transport = transport(DATAGRAM_BYTES);
     let mut sender = Sender::new(Arc::clone(&transport));
     sender.send_frame(&[wire.address()], &vec![7; room + 1]).await;
-    assert_eq!((datagrams_sent(&transport), transport.counters().too_long.get()), (0, 1));
+    assert_eq!(
+        (datagrams_sent(&transport), transport.counters().too_long.get()),
+        (0, 1)
+    );
     sender.send_frame(&[wire.address()], &vec![7; room]).await;
-    assert_eq!((datagrams_sent(&transport), transport.counters().too_long.get()), (1, 1));
+    assert_eq!(
+        (datagrams_sent(&transport), transport.counters().too_long.get()),
+        (1, 1)
+    );
     assert_eq!(wire.receive(1)[0].len(), DATAGRAM_BYTES);
 }
 

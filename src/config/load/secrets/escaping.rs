@@ -1,6 +1,6 @@
 //! The inverse of expansion: writes settings so that literal text stays literal and variables are read at startup.
 
-use super::{SettingContext, decode, unredacted_prefix_len, references_in};
+use super::{SettingContext, decode, references_in, unredacted_prefix_len};
 use crate::document::{Item, Secret};
 
 impl Item {
@@ -22,7 +22,7 @@ impl Item {
 }
 
 impl Secret {
-    /// Returns the text that a reference yields for a variable with this `value`; `None` if it is an error.
+    /// Returns the text to which a reference expands if its variable has this `value`, or `None` if the value is invalid.
     pub fn value_of_variable(value: &str) -> Option<String> {
         decode("", value.as_bytes()).ok()
     }

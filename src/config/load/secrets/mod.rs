@@ -202,7 +202,9 @@ impl SettingContext {
 
     fn child(self, values: ValueType, key: Option<&'static Key>) -> Self {
         let references = match (self.reference_mode, key) {
-            (SecretReferenceMode::Literal | SecretReferenceMode::Forwarded, _) | (_, None) => self.reference_mode,
+            (SecretReferenceMode::Literal | SecretReferenceMode::Forwarded, _) | (_, None) => {
+                self.reference_mode
+            }
             (_, Some(key)) if !key.is_allowed_in_file => SecretReferenceMode::Literal,
             (_, Some(key)) => key.reference_mode,
         };
@@ -255,8 +257,10 @@ impl SecretExpander<'_> {
                     let Some((values, key)) = setting.value_type.child(&entry.key) else {
                         continue;
                     };
-                    self.path
-                        .extend([if length == 0 { "" } else { "." }, &sanitize_for_message(&entry.key)]);
+                    self.path.extend([
+                        if length == 0 { "" } else { "." },
+                        &sanitize_for_message(&entry.key),
+                    ]);
                     self.visit(&mut entry.node, setting.child(values, key));
                     self.path.truncate(length);
                 }
@@ -331,10 +335,17 @@ impl SecretExpander<'_> {
         references: SecretReferenceMode,
         origin: &Origin,
     ) -> Result<Value, BadValue> {
-        let secret = self.read(&REFERENCE_REGEX.captures(reference).expect("the caller matched it"))?;
+        let secret = self.read(
+            &REFERENCE_REGEX
+                .captures(reference)
+                .expect("the caller matched it"),
+        )?;
         if matches!(form.redaction, Redaction::AfterPrefix(public) if public(&secret).len() == secret.len()) {
             return fail(
-                format!("the value of `{}` is not a secret", sanitize_for_message(reference)),
+                format!(
+                    "the value of `{}` is not a secret",
+                    sanitize_for_message(reference)
+                ),
                 "a reference can hold PEM, a query or a header value; write file paths, addresses and names \
                  directly",
             );

@@ -84,7 +84,7 @@ enum Value<'v> {
 }
 
 impl Template {
-    /// Parses `parse_string`. Returns `None` if it has no expressions.
+    /// Parses `text`. Returns `None` if it has no expressions.
     ///
     /// # Errors
     /// An expression refers to a request value with unsupported syntax. The error holds that expression.
@@ -108,7 +108,10 @@ impl Template {
                     has_claims |= parser.has_claims;
                     rest = parser.rest;
                 }
-                None if VARIABLE_SOURCES.iter().any(|(name, _)| through_closing_paren(after).contains(name)) => {
+                None if VARIABLE_SOURCES
+                    .iter()
+                    .any(|(name, _)| through_closing_paren(after).contains(name)) =>
+                {
                     return Err(format!("{EXPRESSION_START}{}", through_closing_paren(after)));
                 }
                 // Literal text may contain the delimiter without being an expression.
@@ -128,7 +131,7 @@ impl Template {
         Ok(Some(Self { parts, has_claims }))
     }
 
-    /// Returns a value that evaluates to `parse_string` for every request.
+    /// Returns a template that evaluates to the literal `text` for every request.
     #[doc(hidden)]
     #[must_use]
     pub fn escape(text: &str) -> String {
@@ -211,7 +214,7 @@ impl Expression {
     }
 }
 
-/// Returns `parse_string`, which follows an opening parenthesis, up to and including the matching closing one.
+/// Returns `text`, which follows an opening parenthesis, up to and including the matching closing one.
 fn through_closing_paren(text: &str) -> &str {
     let mut open = 1_usize;
     let end = text.find(|c| {
@@ -353,7 +356,11 @@ impl<'t> Parser<'t> {
             "upper" => Expression::Upper(operand),
             "sub" => {
                 let first = self.parse_number()?;
-                let last = if self.consume_token(",") { self.parse_number()? } else { -1 };
+                let last = if self.consume_token(",") {
+                    self.parse_number()?
+                } else {
+                    -1
+                };
                 Expression::Slice(operand, first, last)
             }
             _ => return None,
@@ -498,7 +505,11 @@ mod tests {
 
     #[test]
     fn what_asks_for_more_than_a_value_is_an_error() {
-        let deep = format!("$({}headers.a{})", "(".repeat(NESTING_DEPTH_MAX), ")".repeat(NESTING_DEPTH_MAX));
+        let deep = format!(
+            "$({}headers.a{})",
+            "(".repeat(NESTING_DEPTH_MAX),
+            ")".repeat(NESTING_DEPTH_MAX)
+        );
         for text in [
             "$(headers.a:gsub('a', 'b'))",
             "$(headers.a",

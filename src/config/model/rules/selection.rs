@@ -238,7 +238,8 @@ impl Config {
         .err();
         RuleSelection {
             tiers,
-            rejected_by: rejection.map(|(_, rule)| rule.copied().map_or("limits.deny", |it| parent_rule_name(it))),
+            rejected_by: rejection
+                .map(|(_, rule)| rule.copied().map_or("limits.deny", |it| parent_rule_name(it))),
         }
     }
 }

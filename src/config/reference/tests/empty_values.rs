@@ -130,7 +130,9 @@ fn no_empty_value_removes_a_restriction() {
             let has_errors = || super::read(&document).is_err();
             // Other errors count only for lists of sections, whose empty items lack required keys.
             let is_rejected = !errors_at(&document, &place).is_empty()
-                || (matches!(key.value_type, ValueType::ObjectList(_)) && value == json!([null]) && has_errors());
+                || (matches!(key.value_type, ValueType::ObjectList(_))
+                    && value == json!([null])
+                    && has_errors());
             rejected += usize::from(is_rejected);
             let is_safe = is_rejected
                 || (is_listed(&[ALLOWLIST_SETTINGS], &path) && (is_explicit || value.is_null()))
@@ -158,14 +160,28 @@ fn no_empty_value_removes_a_restriction() {
 #[test]
 fn the_classification_names_existing_settings_and_no_allowlist() {
     let all: Vec<_> = keys().collect();
-    for listed in [ALLOWLIST_SETTINGS, DENYLIST_SETTINGS, NON_ACCESS_SETTINGS, SETTINGS_PRINTED_EMPTY, FAIL_CLOSED_PATTERN_SETTINGS].concat() {
+    for listed in [
+        ALLOWLIST_SETTINGS,
+        DENYLIST_SETTINGS,
+        NON_ACCESS_SETTINGS,
+        SETTINGS_PRINTED_EMPTY,
+        FAIL_CLOSED_PATTERN_SETTINGS,
+    ]
+    .concat()
+    {
         assert!(
             all.iter().any(|(path, _)| is_listed(&[&[listed]], path)),
             "{listed}"
         );
     }
-    for (path, key) in all.iter().filter(|(path, _)| is_listed(&[DENYLIST_SETTINGS], path)) {
-        assert!(matches!(key.if_absent, IfAbsent::DocumentedDefault("none")), "{path}");
+    for (path, key) in all
+        .iter()
+        .filter(|(path, _)| is_listed(&[DENYLIST_SETTINGS], path))
+    {
+        assert!(
+            matches!(key.if_absent, IfAbsent::DocumentedDefault("none")),
+            "{path}"
+        );
     }
 }
 

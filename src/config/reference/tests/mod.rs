@@ -105,7 +105,13 @@ fn matching_depth(node: &Value, steps: &[&str]) -> usize {
     let below = node.get(step.trim_end_matches("[]"));
     usize::from(node.is_object())
         + below.map_or(0, |below| match below.as_array() {
-            Some(elements) => 1 + elements.iter().map(|one| matching_depth(one, rest)).max().unwrap_or(0),
+            Some(elements) => {
+                1 + elements
+                    .iter()
+                    .map(|one| matching_depth(one, rest))
+                    .max()
+                    .unwrap_or(0)
+            }
             None => 1 + matching_depth(below, rest),
         })
 }

@@ -246,7 +246,10 @@ fn a_configuration_can_be_validated_without_its_secrets() {
 
 #[test]
 fn a_referenced_value_of_the_wrong_form_is_never_shown() {
-    for place in secret_settings().into_iter().filter(|place| place.is_allowed_in_file) {
+    for place in secret_settings()
+        .into_iter()
+        .filter(|place| place.is_allowed_in_file)
+    {
         for value in [SECRET.to_owned(), format!("/{SECRET}"), format!("a\n{SECRET} é")] {
             let shown = match place.load_with_reference("${S}", Some(value.as_bytes())) {
                 Ok((config, layer)) if place.is_sent_to_clients() => {

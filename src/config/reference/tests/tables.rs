@@ -47,7 +47,8 @@ impl TableGenerator {
             "| Key, flag, variable | Values | Default | Description |\n|---|---|---|---|\n".to_owned();
         for name in names.split(' ') {
             let key = ROOT.keys.iter().find(|key| key.name == name);
-            let key = key.unwrap_or_else(|| panic!("{REFERENCE_FILE} has a table of `{name}`, which is no key"));
+            let key =
+                key.unwrap_or_else(|| panic!("{REFERENCE_FILE} has a table of `{name}`, which is no key"));
             // What a whole section is for, the text around the table says.
             if !matches!(key.value_type, ValueType::Object(_) | ValueType::ObjectList(_)) {
                 table.push_str(&row(name, key));
@@ -96,7 +97,9 @@ fn row(path: &str, key: &Key) -> String {
         IfAbsent::Required => "required".to_owned(),
         IfAbsent::Default(value) => format!("`{value}`"),
         // Its keys have defaults of their own.
-        IfAbsent::DocumentedDefault("none") if matches!(key.value_type, ValueType::Object(_)) => "–".to_owned(),
+        IfAbsent::DocumentedDefault("none") if matches!(key.value_type, ValueType::Object(_)) => {
+            "–".to_owned()
+        }
         IfAbsent::DocumentedDefault(words) => words.to_owned(),
     };
     format!(
@@ -108,7 +111,9 @@ fn row(path: &str, key: &Key) -> String {
 
 #[test]
 fn the_tables_of_the_documentation_are_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(REFERENCE_FILE);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../..")
+        .join(REFERENCE_FILE);
     let text = std::fs::read_to_string(&path).unwrap();
     let renewed = TableGenerator::default().regenerate(&text);
     for key in ROOT.keys {
@@ -126,6 +131,9 @@ fn the_tables_of_the_documentation_are_up_to_date() {
     if std::env::var_os(REWRITE_ENV_VAR).is_some() {
         std::fs::write(&path, renewed).unwrap();
     } else {
-        assert!(text == renewed, "{REFERENCE_FILE} is out of date: run scripts/reference");
+        assert!(
+            text == renewed,
+            "{REFERENCE_FILE} is out of date: run scripts/reference"
+        );
     }
 }

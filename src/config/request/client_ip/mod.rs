@@ -28,7 +28,12 @@ pub fn is_trusted(address: IpAddr, trusted_networks: &[IpNet]) -> bool {
 /// the client. IPv4-mapped IPv6 addresses are converted to IPv4.
 #[inline]
 #[must_use]
-pub fn client_ip(peer: IpAddr, headers: &HeaderMap, trusted_networks: &[IpNet], header: ClientIpHeader) -> IpAddr {
+pub fn client_ip(
+    peer: IpAddr,
+    headers: &HeaderMap,
+    trusted_networks: &[IpNet],
+    header: ClientIpHeader,
+) -> IpAddr {
     let mut nearest = peer.to_canonical();
     if !is_trusted(nearest, trusted_networks) {
         return nearest;

@@ -198,8 +198,8 @@ fn is_unreserved(octet: u8) -> bool {
     octet.is_ascii_alphanumeric() || b"-._~".contains(&octet)
 }
 
-/// Returns whether `octet` is valid in a segment both literally and percent-encoded, and normalization preserves the
-/// difference.
+/// Returns whether `octet` is punctuation that a path segment can contain either literally or percent-encoded. Normalization
+/// keeps both spellings distinct.
 fn is_punctuation(octet: u8) -> bool {
     octet.is_ascii_punctuation() && !is_unreserved(octet) && !b"/\\%?#".contains(&octet)
 }

@@ -104,7 +104,9 @@ impl<'p> RequestPath<'p> {
     #[inline]
     #[must_use]
     pub fn has_parameters(&self) -> bool {
-        self.variants.as_ref().is_some_and(|it| it.without_parameters.is_some())
+        self.variants
+            .as_ref()
+            .is_some_and(|it| it.without_parameters.is_some())
     }
 
     /// Returns the path with its punctuation decoded, as most servers interpret it: `/a:b` for `/a%3Ab`. `None` if none is

@@ -101,14 +101,25 @@ mod tests {
     #[test]
     fn a_key_is_rejected_and_reported_from_its_expiry() {
         let lasting = CredentialHash::of_key(b"new");
-        let text = config_yaml("app", 8000, &format!("['{lasting}', {}]", expiring_key_yaml("old")));
+        let text = config_yaml(
+            "app",
+            8000,
+            &format!("['{lasting}', {}]", expiring_key_yaml("old")),
+        );
         let config = Config::from_yaml("w.yaml", &text).unwrap();
         assert_eq!(authenticate(&config, "old", EXPIRY_MILLIS - 1), Ok(()));
-        assert_eq!(authenticate(&config, "old", EXPIRY_MILLIS), Err(AuthFailure::Wrong));
+        assert_eq!(
+            authenticate(&config, "old", EXPIRY_MILLIS),
+            Err(AuthFailure::Wrong)
+        );
         assert_eq!(authenticate(&config, "new", u64::MAX), Ok(()));
 
         let layer = Layer::from_yaml("w.yaml", &text).unwrap();
-        assert!(config.expired_keys(&layer, UnixMillis(EXPIRY_MILLIS - 1)).is_empty());
+        assert!(
+            config
+                .expired_keys(&layer, UnixMillis(EXPIRY_MILLIS - 1))
+                .is_empty()
+        );
         let warnings = config.expired_keys(&layer, UnixMillis(EXPIRY_MILLIS));
         let keys: Vec<_> = warnings.iter().map(|warning| &*warning.key).collect();
         assert_eq!(keys, ["consumers[0].keys[1].expires"]);
@@ -128,7 +139,8 @@ mod tests {
         let hash = format!("'{}'", CredentialHash::of_key(b"own"));
         let own = Config::from_yaml("w.yaml", &config_yaml("own", 8000, &hash)).unwrap();
         for (key, expected) in [("own", Ok(())), ("other", Err(AuthFailure::Wrong))] {
-            let objects = Config::from_yaml("objects", &config_yaml("other", 8010, &expiring_key_yaml(key))).unwrap();
+            let objects =
+                Config::from_yaml("objects", &config_yaml("other", 8010, &expiring_key_yaml(key))).unwrap();
             let both = own.clone().merge(objects).unwrap();
             assert_eq!(authenticate(&both, key, EXPIRY_MILLIS - 1), Ok(()));
             assert_eq!(authenticate(&both, key, EXPIRY_MILLIS), expected);

@@ -5,13 +5,15 @@ use weir_auth::{AuthConfig, CredentialSource, TimeChecks, TokenPolicy};
 use weir_rules::{RuleError, Selector};
 
 use super::claims;
-use super::settings::{REQUIRE_EACH_TYPE, HIDE_CREDENTIALS, JWT_LEEWAY, JWT_LIFETIME_MAX, SKIP_AUTH_FOR_OPTIONS};
+use super::settings::{
+    HIDE_CREDENTIALS, JWT_LEEWAY, JWT_LIFETIME_MAX, REQUIRE_EACH_TYPE, SKIP_AUTH_FOR_OPTIONS,
+};
 use super::values::{consumer_name, list_or_null};
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::text::format::{text, duration_or};
-use crate::text::scalars::{BadValue, fail, invalid, bool_to_on_off, sanitize_for_message};
+use crate::text::format::{duration_or, text};
+use crate::text::scalars::{BadValue, bool_to_on_off, fail, invalid, sanitize_for_message};
 
 /// Reads the authentication of a route: `on` for the defaults, `off` for none, or a section. Returns `None` if the key is
 /// absent.
@@ -151,7 +153,10 @@ fn parse_source(text: &str) -> Result<CredentialSource, BadValue> {
             text,
             ["header:x-api-key", "query:api_key", "bearer", "basic", "jwt"],
         );
-        let problem = format!("invalid credential location `{}`: {error}", sanitize_for_message(text));
+        let problem = format!(
+            "invalid credential location `{}`: {error}",
+            sanitize_for_message(text)
+        );
         fail(problem, remedy)
     })
 }

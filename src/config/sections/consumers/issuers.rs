@@ -10,7 +10,7 @@ use crate::diagnostics::error::ErrorCollector;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::{FirstUses, check_unique};
 use crate::sections::syntax::{path, pem};
-use crate::text::scalars::{BadValue, fail, bool_to_on_off, reject_placeholder, sanitize_for_message};
+use crate::text::scalars::{BadValue, bool_to_on_off, fail, reject_placeholder, sanitize_for_message};
 
 /// The maximum length of a key in bytes. It fits four times an 8,192-bit RSA key, or a certificate with many names.
 const KEY_BYTES_MAX: usize = 8 * 1024;
@@ -55,7 +55,10 @@ fn read_issuer(
         .flat_map(|list| list.value)
         .collect();
     for key in &keys {
-        if let Some(parse_algorithm) = parse_algorithm.as_ref().filter(|found| !key.value.is_for(found.value)) {
+        if let Some(parse_algorithm) = parse_algorithm
+            .as_ref()
+            .filter(|found| !key.value.is_for(found.value))
+        {
             let problem = format!("the key cannot be used with {}", parse_algorithm.value);
             report.error(&key.at, problem, "change or remove `algorithm`");
         }
@@ -145,12 +148,17 @@ fn parse_algorithm(text: &str) -> Result<&'static str, BadValue> {
     let found = JWT_ALGORITHMS.iter().find(|known| **known == text);
     found.copied().map_or_else(
         || {
-            let known = JWT_ALGORITHMS.iter().find(|known| known.eq_ignore_ascii_case(text));
+            let known = JWT_ALGORITHMS
+                .iter()
+                .find(|known| known.eq_ignore_ascii_case(text));
             let remedy = match known {
                 Some(known) => format!("use `{known}`"),
                 None => format!("use one of {}", JWT_ALGORITHMS.join(", ")),
             };
-            fail(format!("unsupported JWT algorithm `{}`", sanitize_for_message(text)), remedy)
+            fail(
+                format!("unsupported JWT algorithm `{}`", sanitize_for_message(text)),
+                remedy,
+            )
         },
         Ok,
     )

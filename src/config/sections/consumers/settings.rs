@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    CALLER_SELECTOR, CLAIM_VALUE, CONSUMER_NAME, CREDENTIAL, CREDENTIAL_SOURCE, FILE_PATH, JWKS_URL, JWT_SECRET, PEM,
-    PUBLIC_KEY, TIMESTAMP,
+    CALLER_SELECTOR, CLAIM_VALUE, CONSUMER_NAME, CREDENTIAL, CREDENTIAL_SOURCE, FILE_PATH, JWKS_URL,
+    JWT_SECRET, PEM, PUBLIC_KEY, TIMESTAMP,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{

@@ -111,7 +111,10 @@ pub(crate) fn read_domains(
         if let Some(name) = &name {
             check_unique(&mut names, name.value.clone(), &name.at, "domain", report);
         }
-        let reader = DescriptorReader { sync_settings: modes, errors: report };
+        let reader = DescriptorReader {
+            sync_settings: modes,
+            errors: report,
+        };
         let descriptors = reader.read_children(&mut section, &path);
         section.finish();
         domains.extend(name.map(|name| DomainConfig {
@@ -212,7 +215,9 @@ impl DescriptorReader<'_> {
                 let windows: Vec<_> = windows.value;
                 (!windows.is_empty()).then(|| self.build_rule(path, &windows, mode_value, name))?
             }
-            (false, Some(rate_limit)) => self.read_rate_limit(rate_limit, path, mode_value, name, replaces)?,
+            (false, Some(rate_limit)) => {
+                self.read_rate_limit(rate_limit, path, mode_value, name, replaces)?
+            }
             (false, None) => DescriptorLimit::None,
         };
         if let (Some(mode), false) = (&mode, matches!(limit, DescriptorLimit::Rule { .. })) {

@@ -16,7 +16,7 @@ use crate::model::replication::BoundedConfig;
 use crate::schema::forms::{ADDRESS, DESCRIPTOR_TEXT, SECRET, WINDOW_LIMIT};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Ignored, Boolean, Enum, Integer, List, Object, ObjectList, Text};
+use crate::schema::values::ValueType::{Boolean, Enum, Ignored, Integer, List, Object, ObjectList, Text};
 use crate::sections::replication::sync::SYNC_MODES;
 use crate::text::scalars::{secret, socket_addr};
 

@@ -47,7 +47,12 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
 
 /// Rejects rules in local mode whose counters a snapshot cannot restore. With `sync.audit`, replicated counts belong to the
 /// previous incarnation after a restart, and local mode enforces only the current one's.
-pub(crate) fn check_restorable(at: &Location, limits: &LimitsConfig, sync: &SyncConfig, report: &ErrorCollector) {
+pub(crate) fn check_restorable(
+    at: &Location,
+    limits: &LimitsConfig,
+    sync: &SyncConfig,
+    report: &ErrorCollector,
+) {
     if limits.snapshot.is_none() || !sync.audit {
         return;
     }

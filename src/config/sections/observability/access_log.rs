@@ -10,7 +10,7 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Bytes, Enum, Fraction, Text};
 use crate::schema::values::fraction;
 use crate::sections::syntax::path;
-use crate::text::scalars::{BadValue, fail, bool_to_on_off, sanitize_for_message};
+use crate::text::scalars::{BadValue, bool_to_on_off, fail, sanitize_for_message};
 
 const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
     ("off", None),
@@ -43,8 +43,10 @@ static FIELD_BYTES_MAX: Setting<usize> = key("text_bytes", Bytes(0, 16_384))
     .to_json(|config| json!(config.access_log.text_bytes))
     .typed();
 
-pub(crate) static ACCESS_LOG: Settings =
-    section("access_log", &[FORMAT.key, PATH.key, SAMPLE_RATE.key, FIELD_BYTES_MAX.key]);
+pub(crate) static ACCESS_LOG: Settings = section(
+    "access_log",
+    &[FORMAT.key, PATH.key, SAMPLE_RATE.key, FIELD_BYTES_MAX.key],
+);
 
 /// Reads the section `access_log`.
 pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
@@ -68,7 +70,10 @@ pub(crate) fn format(text: &str) -> Result<Option<AccessLogFormat>, BadValue> {
             if remedy.is_empty() {
                 remedy = format!("use one of {}", names.join(", "));
             }
-            fail(format!("unknown access log format `{}`", sanitize_for_message(text)), remedy)
+            fail(
+                format!("unknown access log format `{}`", sanitize_for_message(text)),
+                remedy,
+            )
         },
         |(_, format)| Ok(*format),
     )

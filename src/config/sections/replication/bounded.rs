@@ -10,7 +10,7 @@ use crate::model::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Boolean, Duration as Between, Enum, Integer};
-use crate::text::format::{text, duration_or};
+use crate::text::format::{duration_or, text};
 use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 impl BoundedConfig {

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::model::replication::ClusterConfig;
 use crate::model::surroundings::HostInfo;
-use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE_PATH, PEER_ADDRESS, SECRET, SEED, DISCOVERY_NAME};
+use crate::schema::forms::{ADDRESS, CLUSTER_ID, DISCOVERY_NAME, FILE_PATH, PEER_ADDRESS, SECRET, SEED};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Duration as Between, List, Text};
@@ -114,7 +114,7 @@ static IDENTITY_SECRET: Setting<String> = key("identity_secret", Text(&SECRET))
 
 static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms", "1m"))
     .doc("Membership gossip interval. Does not affect counters.")
-    // A fifth of a delay that people notice. Three nodes then spend well under 1% of a core on membership.
+    // A fifth of the delay that people notice. Three nodes then spend well under 1% of a core on membership.
     .default("100ms")
     .flag("--gossip-interval", "DURATION")
     .help("Interval between membership gossip rounds")

@@ -7,7 +7,7 @@ use crate::diagnostics::error::ErrorCollector;
 use crate::model::routes::llm::{LlmConfig, check_model_pattern};
 use crate::model::routes::route::{Forward, RouteAction, SplitAction, WeightedAction};
 use crate::schema::section_reader::{Section, Spanned};
-use crate::text::scalars::{BadValue, fail, bool_to_on_off, sanitize_for_message, parse_name};
+use crate::text::scalars::{BadValue, bool_to_on_off, fail, parse_name, sanitize_for_message};
 
 /// The maximum number of model patterns, which are searched linearly.
 const MODELS_MAX: usize = 1000;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    COOKIE_ATTRIBUTES, FIELD_NAME, HEADER_NAME, HTPASSWD_LINE, METHOD, NAME_REF, NETWORK, CORS_ORIGIN,
-    PATH_AND_QUERY, PATTERN, SIGN_IN_URL, SINGLE_LINE, REDACTED_VALUE,
+    COOKIE_ATTRIBUTES, CORS_ORIGIN, FIELD_NAME, HEADER_NAME, HTPASSWD_LINE, METHOD, NAME_REF, NETWORK,
+    PATH_AND_QUERY, PATTERN, REDACTED_VALUE, SIGN_IN_URL, SINGLE_LINE,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
@@ -35,9 +35,12 @@ pub(crate) static POLICIES: Settings = section(
             AnyOf(&[Enum(&["off"]), Object(&SESSION_COOKIE)]),
         )
         .doc("Issue a cookie for [session affinity](upstreams.md#session-affinity)."),
-        key("request_headers", AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]))
-            .doc("Request [header changes](routing.md#modify-headers-and-query-parameters).")
-            .mark_forwarded(),
+        key(
+            "request_headers",
+            AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]),
+        )
+        .doc("Request [header changes](routing.md#modify-headers-and-query-parameters).")
+        .mark_forwarded(),
         key("request_query", AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]))
             .doc("Query parameter changes.")
             .mark_forwarded(),
@@ -131,7 +134,8 @@ pub(crate) static MODIFY_ERROR_RESPONSES: Setting<bool> = key("always", Boolean)
     .default("false")
     .typed();
 
-static RESPONSE_CHANGES: Settings = section("response_changes", &[MODIFY_ERROR_RESPONSES.key]).with(&[&FIELD_CHANGES]);
+static RESPONSE_CHANGES: Settings =
+    section("response_changes", &[MODIFY_ERROR_RESPONSES.key]).with(&[&FIELD_CHANGES]);
 
 pub(crate) static CORS_CREDENTIALS: Setting<bool> = key("credentials", Boolean)
     .doc("Allow credentials. Requires explicit `origins`.")
@@ -157,9 +161,12 @@ pub(crate) static PREFLIGHT_CONTINUE: Setting<bool> = key("preflight_continue", 
 static CORS: Settings = section(
     "cors",
     &[
-        key("origins", List(&AnyOf(&[Text(&CORS_ORIGIN), Object(&ORIGIN_PATTERN)])))
-            .doc("Allowed origins.")
-            .default("*"),
+        key(
+            "origins",
+            List(&AnyOf(&[Text(&CORS_ORIGIN), Object(&ORIGIN_PATTERN)])),
+        )
+        .doc("Allowed origins.")
+        .default("*"),
         key("methods", List(&Text(&METHOD)))
             .doc("Allowed methods. `*` allows whichever method a preflight requests.")
             .default_doc("all supported"),

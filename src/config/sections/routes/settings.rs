@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::policy_settings::{FIELD_CHANGES, POLICIES};
 use crate::schema::forms::{
-    CONTENT_TYPE, HOST_PATTERN, HOST_AND_PORT, HOST_NAME, LISTENER_REF, METHOD, NAME, NAME_REF, PATH, PATTERN,
-    PATH_REPLACEMENT, REDACTED_VALUE, VALUE_PATTERN,
+    CONTENT_TYPE, HOST_AND_PORT, HOST_NAME, HOST_PATTERN, LISTENER_REF, METHOD, NAME, NAME_REF, PATH,
+    PATH_REPLACEMENT, PATTERN, REDACTED_VALUE, VALUE_PATTERN,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
@@ -127,9 +127,12 @@ static SPLIT_ENTRY: Settings = section(
         key("name", Text(&NAME_REF)).doc("Upstream name. Set this or `status`."),
         SPLIT_WEIGHT.key,
         key("status", Integer(400, 599)).doc("Return this status instead of forwarding."),
-        key("request_headers", AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]))
-            .doc("Header changes, applied after the route's.")
-            .mark_forwarded(),
+        key(
+            "request_headers",
+            AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]),
+        )
+        .doc("Header changes, applied after the route's.")
+        .mark_forwarded(),
     ],
 );
 
@@ -166,10 +169,16 @@ static MATCH: Settings = section(
         key("methods", List(&Text(&METHOD)))
             .doc("HTTP methods.")
             .default_doc("any"),
-        key("headers", MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&CONDITION)])))
-            .doc("Up to 16 required header values or conditions."),
-        key("query", MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&CONDITION)])))
-            .doc("Like `headers`, for query parameters."),
+        key(
+            "headers",
+            MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&CONDITION)])),
+        )
+        .doc("Up to 16 required header values or conditions."),
+        key(
+            "query",
+            MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&CONDITION)])),
+        )
+        .doc("Like `headers`, for query parameters."),
         key("scheme", Enum(&["http", "https"]))
             .doc("Request scheme.")
             .default_doc("any"),

@@ -104,14 +104,20 @@ fn normalize_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValu
             ),
             "set `routing.escaped_slashes: pass`, or change the path",
         ),
-        Err(error) => fail(format!("invalid path `{}`: {error}", sanitize_for_message(path)), ""),
+        Err(error) => fail(
+            format!("invalid path `{}`: {error}", sanitize_for_message(path)),
+            "",
+        ),
     }
 }
 
 /// Reads a regular expression.
 pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
     Pattern::try_new(text).or_else(|error| {
-        let problem = format!("invalid regular expression `{}`: {error}", sanitize_for_message(text));
+        let problem = format!(
+            "invalid regular expression `{}`: {error}",
+            sanitize_for_message(text)
+        );
         fail(problem, "")
     })
 }
@@ -120,7 +126,10 @@ pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
 pub(crate) fn method(text: &str) -> Result<Method, BadValue> {
     let problem = || format!("invalid HTTP method `{}`", sanitize_for_message(text));
     if text.bytes().any(|b| b.is_ascii_lowercase()) {
-        return fail(problem(), format!("use `{}`", sanitize_for_message(&text.to_ascii_uppercase())));
+        return fail(
+            problem(),
+            format!("use `{}`", sanitize_for_message(&text.to_ascii_uppercase())),
+        );
     }
     match Method::from_bytes(text.as_bytes()) {
         Ok(Method::CONNECT | Method::TRACE) => {
@@ -148,7 +157,11 @@ pub(crate) fn mutable_header(text: &str) -> Result<HeaderName, BadValue> {
         let problem = format!("`{text}` is a hop-by-hop or framing header and cannot be modified");
         return fail(problem, "remove it, Weir sets it for each connection");
     }
-    if RESERVED_HEADERS.contains(&text) || RESERVED_HEADER_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
+    if RESERVED_HEADERS.contains(&text)
+        || RESERVED_HEADER_PREFIXES
+            .iter()
+            .any(|prefix| text.starts_with(prefix))
+    {
         let problem = format!("header `{text}` is reserved by Weir");
         return fail(problem, "remove it, or choose a different name");
     }
@@ -299,7 +312,10 @@ pub(crate) fn scheme(text: &str) -> Result<UrlScheme, BadValue> {
         "https" => Ok(UrlScheme::Https),
         _ => {
             let remedy = did_you_mean(text, ["http", "https"]);
-            let problem = format!("invalid scheme `{}`: expected `http` or `https`", sanitize_for_message(text));
+            let problem = format!(
+                "invalid scheme `{}`: expected `http` or `https`",
+                sanitize_for_message(text)
+            );
             fail(problem, remedy)
         }
     }

@@ -123,7 +123,11 @@ impl HitsConfig {
                 LimitKind::Bucket { .. } | LimitKind::Concurrency
             )
         };
-        if let Some(at) = self.hold_false_at.as_ref().filter(|_| windows.iter().any(is_pool)) {
+        if let Some(at) = self
+            .hold_false_at
+            .as_ref()
+            .filter(|_| windows.iter().any(is_pool))
+        {
             let problem = "cannot be combined with `rate` or `concurrent`";
             report.error(at, problem, "use `windows`, or remove this key");
         }
@@ -132,10 +136,11 @@ impl HitsConfig {
         };
         let exceeds_limit = |hits: &&Spanned<Hits>| u64::from(hits.value.get()) > limit;
         for hits in self.costs.iter().filter(exceeds_limit) {
-            let [cost, limit] = [hits.value.get().into(), limit].map(|hits| match self.token_cost.as_deref() {
-                Some(TokenCost::Priced(_)) => Money(hits).to_string(),
-                _ => hits.to_string(),
-            });
+            let [cost, limit] =
+                [hits.value.get().into(), limit].map(|hits| match self.token_cost.as_deref() {
+                    Some(TokenCost::Priced(_)) => Money(hits).to_string(),
+                    _ => hits.to_string(),
+                });
             let problem = format!("a cost of {cost} per request exceeds the limit of {limit}");
             report.error(&hits.at, problem, "lower the cost or raise the limit");
         }

@@ -29,8 +29,8 @@ pub(crate) fn rules_to_json(rules: &[RuleDefinition]) -> Value {
     own.map(with_tiers).collect()
 }
 
-/// Adds the settings that the public [`Rule`] type lacks, except `usage`. A default must add nothing, or the digest would
-/// differ from that of earlier versions.
+/// Adds the settings that are not fields of [`Rule`], except `usage`. Default values are omitted, so that the digest equals
+/// that of earlier versions.
 fn add_extended_settings(rule: &RuleDefinition, json: &mut Value) {
     for (key, list) in [
         ("for", &rule.only),

@@ -40,7 +40,10 @@ fn bucket(
     report: &ErrorCollector,
 ) -> Option<Spanned<WindowLimit>> {
     let rate = section.value("rate", allow_dollar_amounts(counts_money, window_limit));
-    let burst = section.value("burst", allow_dollar_amounts(counts_money, &integer(1..=keys::BURST_MAX)));
+    let burst = section.value(
+        "burst",
+        allow_dollar_amounts(counts_money, &integer(1..=keys::BURST_MAX)),
+    );
     if section.has("burst") && !section.has("rate") {
         let remedy = "set `rate`, such as `10/second`, or remove this key";
         section.reject("burst", "requires `rate`", remedy);
@@ -102,7 +105,7 @@ fn ok_or_report(
         .ok()
 }
 
-/// Returns whether `limit` decides admission, unlike a queue or a ban, which handles denied requests.
+/// Returns whether `limit` decides admission. Queues and bans do not: they only handle denied requests.
 pub(crate) fn is_quota(limit: WindowLimit) -> bool {
     !matches!(limit.kind(), LimitKind::Queue | LimitKind::Ban { .. })
 }

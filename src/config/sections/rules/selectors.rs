@@ -8,7 +8,7 @@ use crate::request::path::EscapedSlashes;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::exact_path;
-use crate::text::scalars::{BadValue, fail, sanitize_for_message, parse_name};
+use crate::text::scalars::{BadValue, fail, parse_name, sanitize_for_message};
 
 /// The maximum length of a selector in bytes. A header value in one may be a token.
 const SELECTOR_BYTES_MAX: usize = 1024;
@@ -55,7 +55,10 @@ pub(crate) fn read_global(section: &mut Section<'_>, report: &ErrorCollector) ->
     let [exempt, deny] = ["exempt", "deny"].map(|key| {
         let (basic, selectors) = read_list(section, key, report);
         if let Some(selector) = selectors.first() {
-            let problem = format!("`{}` is valid only in a rule", sanitize_for_message(&selector.to_string()));
+            let problem = format!(
+                "`{}` is valid only in a rule",
+                sanitize_for_message(&selector.to_string())
+            );
             section.reject(key, problem, format!("move it to the `{key}` of each rule"));
         }
         basic
@@ -64,7 +67,7 @@ pub(crate) fn read_global(section: &mut Section<'_>, report: &ErrorCollector) ->
     GlobalSelectors { exempt, deny }
 }
 
-/// Reads the selectors under `key`. Returns those that [`Selector`] can express, with their locations, and then the others.
+/// Reads the selectors under `key`. Returns two lists: the basic [`Selector`]s with their locations, and all other selectors.
 pub(crate) fn read_list(
     section: &mut Section<'_>,
     key: &'static str,
@@ -89,7 +92,11 @@ pub(crate) fn read_list(
 }
 
 /// Reports exemptions that a denylist entry also covers.
-fn check_exempt_not_denied(exempt: &[Spanned<Selector>], deny: &[Spanned<Selector>], report: &ErrorCollector) {
+fn check_exempt_not_denied(
+    exempt: &[Spanned<Selector>],
+    deny: &[Spanned<Selector>],
+    report: &ErrorCollector,
+) {
     for exempted in exempt {
         if let Some(denied) = deny.iter().find(|denied| denied.value.covers(&exempted.value)) {
             let problem = format!("these clients are also denied by {}", denied.at.path);

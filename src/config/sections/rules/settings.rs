@@ -6,7 +6,7 @@ use weir_rules::Hits;
 
 use crate::schema::forms::{
     COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, NAME_REF, PERIOD,
-    SELECTOR, REDACTED_VALUE, WINDOW_LIMIT,
+    REDACTED_VALUE, SELECTOR, WINDOW_LIMIT,
 };
 use crate::schema::setting::{Key, Setting, Settings, key, section};
 use crate::schema::values::ValueType::{

@@ -10,7 +10,7 @@ use super::settings::PRICE_MAX;
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::routes::llm::check_model_pattern;
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{BadValue, fail, invalid, bool_to_on_off, sanitize_for_message};
+use crate::text::scalars::{BadValue, bool_to_on_off, fail, invalid, sanitize_for_message};
 
 /// The maximum number of models with prices, more than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
@@ -174,7 +174,11 @@ mod tests {
         };
         for rule in &config.limits.rules {
             assert_eq!(
-                rule.token_cost.as_ref().unwrap().hits(&[(String::new(), million)]).0,
+                rule.token_cost
+                    .as_ref()
+                    .unwrap()
+                    .hits(&[(String::new(), million)])
+                    .0,
                 1_000_000_150_000
             );
             assert!(rule.options.hits.is_known_later() && !rule.options.hits.has_status_filter());
@@ -264,8 +268,14 @@ mod tests {
                 "usage: tokens, all: 1, response_header: a".to_owned(),
                 "hits.response_header: cannot be combined",
             ),
-            (config_with_prices("a: {input: 1}"), "hits.prices.a.output: missing"),
-            (config_with_prices("'a-*-b': {input: 1, output: 1}"), "invalid model prefix"),
+            (
+                config_with_prices("a: {input: 1}"),
+                "hits.prices.a.output: missing",
+            ),
+            (
+                config_with_prices("'a-*-b': {input: 1, output: 1}"),
+                "invalid model prefix",
+            ),
             (
                 config_with_prices("a: {input: 2$, output: 1}"),
                 "hits.prices.a.input: invalid price",

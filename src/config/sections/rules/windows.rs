@@ -24,7 +24,10 @@ pub(crate) fn read(
         section.require_elements("windows", NO_LIMIT_REMEDY);
     }
     // The text forms of the other kinds come from `--limit` and `weir limits set`.
-    let listed = section.values("windows", allow_dollar_amounts(counts_money, parse_rule_value::<WindowLimit>));
+    let listed = section.values(
+        "windows",
+        allow_dollar_amounts(counts_money, parse_rule_value::<WindowLimit>),
+    );
     let others = limit_kinds::read(section, counts_money, report);
     let Spanned { value: listed, at } = listed.or_else(|| {
         let at = section.locate("windows");
@@ -67,8 +70,7 @@ fn check_limit_kinds(limits: &[Spanned<WindowLimit>], mode: SyncMode, report: &E
     }
 }
 
-/// Reports windows with the same period, and, as Kong does, a longer window with a lower limit, which makes the shorter
-/// window's limit unreachable.
+/// Reports two windows with the same period. Like Kong, also reports a longer window with a lower limit than a shorter one.
 pub(crate) fn check_windows(windows: &Spanned<Vec<Spanned<WindowLimit>>>, report: &ErrorCollector) {
     if windows.value.len() > WINDOWS_MAX {
         let problem = format!("too many windows ({})", windows.value.len());

@@ -9,7 +9,8 @@ use serde_json::json;
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
 use crate::schema::forms::{
-    ANNOTATION_VALUE, CONTROLLER, FILE_PATH, LABEL_KEY_PATTERN, LABEL_VALUE, LABEL_KEY, NAMESPACE, NETWORK, OBJECT_REF, SHARED_HOST,
+    ANNOTATION_VALUE, CONTROLLER, FILE_PATH, LABEL_KEY, LABEL_KEY_PATTERN, LABEL_VALUE, NAMESPACE, NETWORK,
+    OBJECT_REF, SHARED_HOST,
 };
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};

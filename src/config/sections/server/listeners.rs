@@ -9,7 +9,7 @@ use crate::model::listeners::{
     addresses_conflict,
 };
 use crate::model::proxy::ProxyConfig;
-use crate::schema::forms::{ADDRESS, LISTENER_NAME, PEM, CERTIFICATE_HOST};
+use crate::schema::forms::{ADDRESS, CERTIFICATE_HOST, LISTENER_NAME, PEM};
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Boolean, Enum, List, Object, ObjectList, Text};

@@ -43,7 +43,11 @@ pub(crate) fn read(
     NODE_ID
         .parse(text)
         .map_err(|BadValue { problem, .. }| {
-            report.error(&Location { origin, path: key }, problem, "set a node ID with --node-id");
+            report.error(
+                &Location { origin, path: key },
+                problem,
+                "set a node ID with --node-id",
+            );
         })
         .ok()
 }

@@ -25,7 +25,10 @@ pub(crate) fn header_case(text: &str) -> Result<HeaderCase, BadValue> {
     if let Some(case) = all.into_iter().find(|case| case.name() == text) {
         return Ok(case);
     }
-    let problem = format!("invalid value `{}`: expected `lower` or `title`", sanitize_for_message(text));
+    let problem = format!(
+        "invalid value `{}`: expected `lower` or `title`",
+        sanitize_for_message(text)
+    );
     fail(problem, did_you_mean(text, all.map(HeaderCase::name)))
 }
 
@@ -246,7 +249,9 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo) -> (ProxyCon
     let list = ClientIpHeader::ALL.into_iter().find(|list| header == list.name());
     let proxy = ProxyConfig {
         trusted_proxies,
-        workers: section.optional_spanned(&WORKERS).map_or(processors, |found| found.value),
+        workers: section
+            .optional_spanned(&WORKERS)
+            .map_or(processors, |found| found.value),
         request_line_bytes_max: section.read(&REQUEST_LINE_BYTES_MAX),
         header_bytes_max: section.read(&HEADER_BYTES_MAX),
         headers_max: section.read(&HEADERS_MAX),

@@ -77,7 +77,10 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
 
 pub(crate) fn balance(text: &str) -> Result<Balance, BadValue> {
     text.parse().or_else(|InvalidBalance| {
-        let problem = format!("invalid load balancing algorithm `{}`", sanitize_for_message(text));
+        let problem = format!(
+            "invalid load balancing algorithm `{}`",
+            sanitize_for_message(text)
+        );
         let words = ["round_robin", "least_request", "hash:ip"];
         let remedy = match did_you_mean(text, words) {
             near if near.is_empty() => {

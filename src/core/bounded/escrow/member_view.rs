@@ -165,7 +165,9 @@ impl MemberTable {
     /// rolling update that replaces all other nodes within one window.
     pub(super) fn choose_successor(&self, except: Option<&ReplicaId>) -> Option<ReplicaId> {
         let among = |active| {
-            let candidates = self.all().filter(|info| self.is_successor_candidate(info, active));
+            let candidates = self
+                .all()
+                .filter(|info| self.is_successor_candidate(info, active));
             let candidates = candidates.map(|info| &info.replica);
             choose_successor(&self.me, candidates.filter(|replica| Some(*replica) != except))
         };

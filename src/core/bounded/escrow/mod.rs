@@ -275,7 +275,7 @@ impl Escrow {
         self.has_used_bounded_mode.then(|| self.handoff.record())
     }
 
-    /// Removes `node` from the roster, on the operator's word that its process has stopped for good. Returns the removed
+    /// Removes `node` from the roster. The operator must ensure that its process has stopped permanently. Returns the removed
     /// replicas. If one is still running behind a partition, up to one extra limit may be admitted.
     ///
     /// # Errors

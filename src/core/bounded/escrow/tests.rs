@@ -195,12 +195,18 @@ fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot
     let mut nodes = three_nodes(12_000);
     gossip(&mut nodes, 13_000);
     let after = UnixMillis(12_500);
-    assert_eq!(nodes[0].no_share_reason(10_000), Some(&NoShareReason::BootSkew { after }));
+    assert_eq!(
+        nodes[0].no_share_reason(10_000),
+        Some(&NoShareReason::BootSkew { after })
+    );
     // It wakes for the retry, and in the very millisecond in which the next window starts.
     assert_eq!(nodes[0].escrow.poll_timeout(), Some(UnixMillis(13_100)));
     nodes[0].advance(19_950, &ALL_LOGS_RECEIVED);
     assert_eq!(nodes[0].escrow.poll_timeout(), Some(UnixMillis(20_000)));
-    assert_eq!(nodes[0].advance(19_999, &ALL_LOGS_RECEIVED), EscrowChanges::default());
+    assert_eq!(
+        nodes[0].advance(19_999, &ALL_LOGS_RECEIVED),
+        EscrowChanges::default()
+    );
     let decided = nodes[0].advance(20_000, &ALL_LOGS_RECEIVED).decided;
     assert_eq!(decided, [UnixMillis(20_000)]);
     assert_eq!((nodes[0].share(20_000), total(&nodes, 20_000)), (40, 40));
@@ -221,12 +227,18 @@ fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot
 #[test]
 fn a_lone_founder_has_a_share_at_once_and_without_bounded_rules_nobody_is_counted() {
     let mut alone = Node::new("a", 12_000, 1, BOUNDED).with_bounded_rule(12_000);
-    assert_eq!(alone.advance(12_001, &ALL_LOGS_RECEIVED).decided, [UnixMillis(10_000)]);
+    assert_eq!(
+        alone.advance(12_001, &ALL_LOGS_RECEIVED).decided,
+        [UnixMillis(10_000)]
+    );
     assert_eq!(alone.share(10_000), LIMIT);
     assert_eq!(alone.escrow.poll_timeout(), Some(UnixMillis(13_001)));
     let periods = vec!["200ms".parse().unwrap(), period()];
     alone.escrow.handle_rules(periods, BOUNDED, UnixMillis(12_900));
-    assert_eq!(alone.advance(12_900, &ALL_LOGS_RECEIVED).decided, [UnixMillis(12_800)]);
+    assert_eq!(
+        alone.advance(12_900, &ALL_LOGS_RECEIVED).decided,
+        [UnixMillis(12_800)]
+    );
     assert_eq!(alone.escrow.poll_timeout(), Some(UnixMillis(13_000)));
 
     let mut nodes = vec![

@@ -294,7 +294,9 @@ impl Model for HandoffModel {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(SAFETY_PROPERTY, |model: &Self, state: &State| total(state) <= model.limit),
+            Property::always(SAFETY_PROPERTY, |model: &Self, state: &State| {
+                total(state) <= model.limit
+            }),
             Property::always(CONSERVATION_PROPERTY, |_, state: &State| {
                 let owned = |leaver: usize| {
                     let executed = |successor: &HashedCow<Replica>| {
@@ -361,7 +363,11 @@ fn without_the_rows_an_heir_spends_what_the_leaver_spent() {
         wait_for_log: false,
         ..SafetyRules::ALL
     };
-    assert_violates("no completeness", SAFETY_PROPERTY, HandoffModel { rules, ..model(2, 1) });
+    assert_violates(
+        "no completeness",
+        SAFETY_PROPERTY,
+        HandoffModel { rules, ..model(2, 1) },
+    );
 }
 
 #[test]

@@ -35,7 +35,9 @@ impl Roster {
         if self.local_record.members.len() >= RosterRecord::ENTRIES_MAX {
             self.full = true;
         } else {
-            self.local_record.members.insert(replica.clone(), self.latest_time);
+            self.local_record
+                .members
+                .insert(replica.clone(), self.latest_time);
         }
     }
 
@@ -71,7 +73,12 @@ impl Roster {
     /// Retires the older incarnations of each node. They had stopped when the newest one started, which by any member's clock
     /// is at most the maximum skew after its own start time.
     fn retire_superseded(&mut self) {
-        let known = || self.local_record.members.keys().chain(self.local_record.departed.keys());
+        let known = || {
+            self.local_record
+                .members
+                .keys()
+                .chain(self.local_record.departed.keys())
+        };
         let mut newest: BTreeMap<&NodeId, Generation> = BTreeMap::new();
         for replica in known() {
             let generation = newest.entry(&replica.node).or_insert(replica.generation);
@@ -124,7 +131,8 @@ impl Roster {
     fn evict_departed(&mut self) -> bool {
         let earliest = self.first_undecided_window();
         let departed = self.local_record.departed.iter();
-        let free = departed.filter(|(replica, until)| **until < earliest && !self.is_listed_by_any_member(replica));
+        let free =
+            departed.filter(|(replica, until)| **until < earliest && !self.is_listed_by_any_member(replica));
         let first = free.min_by_key(|(_, until)| **until);
         let first = first.map(|(replica, _)| replica.clone());
         first.iter().for_each(|replica| self.remove_departed(replica));
@@ -138,8 +146,15 @@ impl Roster {
 
     /// Returns the start of the earliest open window whose membership is not decided, or the current time.
     fn first_undecided_window(&self) -> UnixMillis {
-        let undecided = self.open_windows.iter().filter(|start| !self.decided.contains_key(start));
-        undecided.min().copied().unwrap_or(self.latest_time).min(self.latest_time)
+        let undecided = self
+            .open_windows
+            .iter()
+            .filter(|start| !self.decided.contains_key(start));
+        undecided
+            .min()
+            .copied()
+            .unwrap_or(self.latest_time)
+            .min(self.latest_time)
     }
 
     /// Returns whether the newest record received from any member still lists `replica`.

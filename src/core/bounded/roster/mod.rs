@@ -243,12 +243,18 @@ impl Roster {
         self.update(now, |roster| roster.stop_taking_shares(StopReason::Leaving));
     }
 
-    /// Removes `node`, on the operator's word that its process has stopped for good. If it has several incarnations, the newest
-    /// stays unless it is dead too. Returns the removed replicas: none if the list of departed ones is full. If one is still
-    /// running, up to one extra limit may be admitted.
+    /// Removes `node`. The operator must ensure that its process has stopped permanently. If it has several incarnations, the
+    /// newest stays unless it is dead too. Returns the removed replicas: none if the list of departed ones is full. If one is
+    /// still running, up to one extra limit may be admitted.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Vec<ReplicaId> {
         let of_node = |id: &&ReplicaId| id.node == *node && **id != self.me;
-        let generations: Vec<_> = self.local_record.members.keys().filter(of_node).cloned().collect();
+        let generations: Vec<_> = self
+            .local_record
+            .members
+            .keys()
+            .filter(of_node)
+            .cloned()
+            .collect();
         let newest = generations
             .last()
             .filter(|newest| generations.len() > 1 && !self.dead.contains_key(*newest));
@@ -301,7 +307,11 @@ impl Roster {
             .departed
             .iter()
             .map(|(id, until)| (id, *until, Some(*until)));
-        let present = self.local_record.members.iter().map(|(id, from)| (id, *from, None));
+        let present = self
+            .local_record
+            .members
+            .iter()
+            .map(|(id, from)| (id, *from, None));
         present.chain(departed).map(|(id, from, departed_until)| {
             let record = self.peer_records.get(id);
             MemberStatus {

@@ -118,8 +118,9 @@ impl Roster {
 
     /// Returns all known replicas that may take a share of windows that start at `start`.
     pub(in crate::bounded) fn members_at(&self, start: UnixMillis) -> Vec<&ReplicaId> {
-        let late =
-            |(_, until): &(&ReplicaId, &UnixMillis)| self.rules.get().count_departed_members && **until >= start;
+        let late = |(_, until): &(&ReplicaId, &UnixMillis)| {
+            self.rules.get().count_departed_members && **until >= start
+        };
         let departed = self
             .local_record
             .departed

@@ -50,7 +50,7 @@ pub struct TokenRequest {
     pub held: u64,
     /// The value to which the requester wants `held` raised.
     pub target: u64,
-    /// The tokens that the requester's largest waiting request lacks; 0 for a request ahead of demand.
+    /// The number of tokens missing for the requester's largest waiting request; 0 for a prefetch.
     pub need: u64,
 }
 

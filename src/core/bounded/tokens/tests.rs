@@ -74,24 +74,34 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
 fn a_repeated_or_replayed_ask_moves_nothing_twice() {
     let (mut exchange, mut account) = (TokenExchange::<u8>::new(), fixed_account(8));
     assert_eq!(
-        exchange.handle_ask(1, token_request(0, 8, 0), true, &mut account).granted,
+        exchange
+            .handle_ask(1, token_request(0, 8, 0), true, &mut account)
+            .granted,
         4
     );
     assert_eq!(
-        exchange.handle_ask(1, token_request(0, 8, 0), true, &mut account).granted,
+        exchange
+            .handle_ask(1, token_request(0, 8, 0), true, &mut account)
+            .granted,
         4
     );
     assert_eq!(
-        exchange.handle_ask(1, token_request(4, 12, 0), true, &mut account).granted,
+        exchange
+            .handle_ask(1, token_request(4, 12, 0), true, &mut account)
+            .granted,
         6
     );
     assert_eq!(
-        exchange.handle_ask(1, token_request(0, 8, 8), true, &mut account).granted,
+        exchange
+            .handle_ask(1, token_request(0, 8, 8), true, &mut account)
+            .granted,
         6
     );
     // One who claims to hold what was never granted gets nothing.
     assert_eq!(
-        exchange.handle_ask(1, token_request(7, 100, 9), true, &mut account).granted,
+        exchange
+            .handle_ask(1, token_request(7, 100, 9), true, &mut account)
+            .granted,
         6
     );
     assert_eq!(account.consumed, 6);
@@ -110,11 +120,26 @@ fn of_two_that_lack_rights_the_lower_yields_all_and_the_higher_nothing() {
             empty: false
         }
     );
-    assert_eq!(giver.handle_ask(1, token_request(0, 9, 0), true, &mut account).granted, 0);
-    assert_eq!(giver.handle_ask(1, token_request(0, 9, 1), true, &mut account).granted, 3);
+    assert_eq!(
+        giver
+            .handle_ask(1, token_request(0, 9, 0), true, &mut account)
+            .granted,
+        0
+    );
+    assert_eq!(
+        giver
+            .handle_ask(1, token_request(0, 9, 1), true, &mut account)
+            .granted,
+        3
+    );
     // With enough for its own waiter it is no rival, whoever goes first.
     let mut account = fixed_account(6);
-    assert_eq!(giver.handle_ask(2, token_request(0, 9, 1), false, &mut account).granted, 3);
+    assert_eq!(
+        giver
+            .handle_ask(2, token_request(0, 9, 1), false, &mut account)
+            .granted,
+        3
+    );
 }
 
 /// Serves a waiting request of `hits` if the account has enough tokens.
@@ -184,7 +209,10 @@ fn the_richest_are_asked_three_at_a_time_and_again_only_after_a_pause() {
     let peers = [(1, 5), (2, 9), (3, 0), (4, 7), (5, 6)];
     assert!(exchange.poll_asks(NOW, 1, (1, 4), peers).is_empty());
     let asks = exchange.poll_asks(NOW, 0, (1, 4), peers);
-    assert_eq!(asks.as_slice(), [2, 4, 5].map(|peer| (peer, token_request(0, 4, 0))));
+    assert_eq!(
+        asks.as_slice(),
+        [2, 4, 5].map(|peer| (peer, token_request(0, 4, 0)))
+    );
     assert!(exchange.poll_asks(NOW, 0, (1, 4), peers).is_empty());
     // An answer makes room for the next, and who is empty is not asked again.
     exchange.handle_answer(
@@ -245,7 +273,10 @@ fn a_denial_is_certain_once_all_live_peers_are_empty_and_until_something_is_hear
     );
     // They may have gained since, and what said so may have got lost.
     assert_eq!(exchange.poll_timeout(NOW), Some(NOW + EMPTY_PEER_RETRY_DELAY));
-    for (at, asked) in [(NOW + EMPTY_PEER_RETRY_DELAY, 2), (NOW + EMPTY_PEER_RETRY_DELAY + RETRY_DELAY_MAX, 0)] {
+    for (at, asked) in [
+        (NOW + EMPTY_PEER_RETRY_DELAY, 2),
+        (NOW + EMPTY_PEER_RETRY_DELAY + RETRY_DELAY_MAX, 0),
+    ] {
         let again = exchange.poll_asks(at, 0, (1, 1), [(1, 0), (2, 0)]);
         assert_eq!((again.len(), exchange.is_exhausted([1, 2])), (asked, true));
     }

@@ -59,8 +59,8 @@ impl TokenHoldings {
         self.shares.as_ref().is_some_and(is_undecided) && now.wall < start.plus(SHARE_DECISION_GRACE)
     }
 
-    /// Returns whether this replica alone resumes the windows that begin at `start`, in which others may already have spent
-    /// tokens.
+    /// Returns whether this replica became the only member after the windows at `start` began. Earlier replicas may have spent
+    /// tokens in them.
     pub(super) fn joined_mid_window(&self, start: UnixMillis) -> bool {
         self.shares.as_ref().is_some_and(|shares| shares.resumes(start))
     }

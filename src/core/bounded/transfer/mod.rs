@@ -163,8 +163,8 @@ impl TokenTransfers {
         self.refresh_rows(context, |window_start| window_start == start);
     }
 
-    /// Deducts the hits of departed replicas in a window that this replica resumes alone, where it holds all tokens, including
-    /// those already spent. Hits that no grant covers are recorded as grants from this replica.
+    /// Deducts the hits of departed replicas from a window that this replica took over as the only member. Its share is the
+    /// whole limit, including tokens already spent. Hits that no grant covers are recorded as grants from this replica.
     pub(crate) fn deduct_departed_hits(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView) {
         if !view.bounded || !self.holdings.joined_mid_window(view.key.window.start) {
             return;

@@ -1,4 +1,4 @@
-//! Requests tokens from peers, ahead of demand or for waiting requests, and denies those once no peer has any.
+//! Requests tokens from peers, as a prefetch or for waiting requests. Denies the waiting requests once no peer has tokens.
 
 use std::time::Duration;
 

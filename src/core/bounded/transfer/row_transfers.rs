@@ -38,11 +38,11 @@ pub(super) struct RowTransfers {
     retry_at: Option<Duration>,
     /// The cost of the largest request that was denied for lack of tokens.
     max_denied_cost: u64,
-    /// The time at which `demand` expires. By then its client has stopped waiting, or has retried.
+    /// The time at which `max_denied_cost` expires. By then its client has stopped waiting, or has retried.
     demand_expires_at: Duration,
-    /// The hits admitted here at the last request ahead of demand.
+    /// The hits that this replica had admitted at the last token prefetch.
     admitted_at_prefetch: u64,
-    /// The peers whose last reply from this replica said that it has no tokens.
+    /// The peers that were last told that this replica has no tokens.
     peers_to_notify: SmallVec<[u64; 2]>,
     /// The grants in the rows of peers. Each of these peers has a count in the row, so its index is not reused.
     peer_grants: SmallVec<[(OriginIndex, Grant); 2]>,
@@ -115,7 +115,7 @@ impl RowTransfers {
         self.exchange.is_exhausted(peers)
     }
 
-    /// Serves a token request from `account`. `max_waiting_cost` is the cost of the largest local waiting request.
+    /// Serves a token request from `account`. `waiting` is the cost of the largest local waiting request.
     pub(super) fn handle_request(
         &mut self,
         (requester, request): (u64, TokenRequest),
@@ -252,8 +252,7 @@ impl RowTransfers {
         self.retry_at
     }
 
-    /// Returns the tokens needed: the larger of the unexpired demand and `max_waiting_cost`, the cost of the largest waiting
-    /// request.
+    /// Returns the tokens needed: the larger of the unexpired demand and `waiting`, the cost of the largest waiting request.
     pub(super) fn current_demand(&mut self, waiting: u64, left: u64, now: Duration) -> u64 {
         if self.max_denied_cost <= left || self.demand_expires_at <= now {
             self.max_denied_cost = 0;

@@ -57,7 +57,7 @@ enum MessageBody {
         stream: u8,
         after: u64,
     },
-    /// Tells the receiver that it has all records that the sender had when it became a follower.
+    /// Tells a follower that the initial sync is complete: it has all records that the sender held when the follower was added.
     Synced {
         is_ready: bool,
     },
@@ -175,7 +175,7 @@ enum SendPace {
 }
 
 impl ClientSync {
-    /// Creates the state of the replica `local_id`, whose messages should not exceed `message_bytes`.
+    /// Creates the state of the replica `me`, whose messages should not exceed `message_bytes`.
     #[must_use]
     pub fn new(me: &ReplicaId, limiter: Arc<Limiter>, message_bytes: usize) -> Self {
         Self {
@@ -340,7 +340,10 @@ impl ClientSync {
     #[must_use]
     pub fn is_caught_up(&self, now: Now) -> bool {
         self.is_synced_by_ready_peer
-            || self.source_peers.iter().all(|source| self.synced_sources.contains(source))
+            || self
+                .source_peers
+                .iter()
+                .all(|source| self.synced_sources.contains(source))
             || now.monotonic >= self.last_progress_at + STALL_TIMEOUT
     }
 

@@ -205,7 +205,9 @@ impl Node {
     fn slow_path_flags(&self) -> [bool; 6] {
         let (table, now) = (self.limiter.table(), self.now.wall);
         [
-            table.single_window(0).is_none_or(|entry| entry.has_adjusted_quota),
+            table
+                .single_window(0)
+                .is_none_or(|entry| entry.has_adjusted_quota),
             table.has_operator_bans(),
             self.limiter.counters().has_per_request_limits(now),
             self.limiter.counters().ban_classes().is_in_use(now),
@@ -221,7 +223,13 @@ fn a_removed_limit_is_no_excess_and_the_audit_resumes_after_its_window() {
     write(&node.limiter, CLIENT_A, Some("9/day"), Override::FOREVER, NOW);
     assert_eq!(admitted(&node.limiter, 0, CLIENT_A, NOW), 9);
     node.advance(HOUR * 2);
-    write(&node.limiter, CLIENT_A, Some("9/day"), UnixMillis(0), node.now.wall);
+    write(
+        &node.limiter,
+        CLIENT_A,
+        Some("9/day"),
+        UnixMillis(0),
+        node.now.wall,
+    );
     node.advance(DAY);
     assert!(node.replication.audit().totals.is_empty());
     assert_eq!(node.slow_path_flags(), [false; 6]);
@@ -241,7 +249,10 @@ fn an_ended_limit_still_applies_to_the_report_of_its_window() {
     node.advance(DAY);
     node.advance(HOUR * 2);
     assert_eq!(node.slow_path_flags(), [false; 6]);
-    assert_eq!(node.limiter.clients().limit_at(0, Period::Day, CLIENT_A, NOW), Some(9));
+    assert_eq!(
+        node.limiter.clients().limit_at(0, Period::Day, CLIENT_A, NOW),
+        Some(9)
+    );
 }
 
 #[test]
@@ -291,7 +302,12 @@ fn after_a_year_of_rules_limits_bans_and_resets_a_node_is_like_a_new_one() {
         .set_rules(vec![plan], HashMap::new(), node.now.wall);
     node.advance(DAY);
     assert_eq!(node.slow_path_flags(), [false; 6]);
-    assert!(node.limiter.clients().find_replicated_keys(|_| true, 1).is_empty());
+    assert!(
+        node.limiter
+            .clients()
+            .find_replicated_keys(|_| true, 1)
+            .is_empty()
+    );
     assert_eq!(admitted(&node.limiter, 0, CLIENT_A, node.now.wall), 3);
     node.advance(OVERRIDE_RETENTION);
     node.advance(DAY);

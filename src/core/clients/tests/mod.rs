@@ -151,7 +151,10 @@ fn a_tier_with_shared_counters_keeps_the_usage_across_reloads() {
     assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 3);
     limiter.set_rules(rules.map(|(rule, _)| rule).into(), NOW);
     assert_eq!(admitted(&limiter, 1, CLIENT_A, NOW), 2);
-    assert_eq!([1, 0].map(|index| admitted(&limiter, index, CLIENT_B, NOW)), [5, 0]);
+    assert_eq!(
+        [1, 0].map(|index| admitted(&limiter, index, CLIENT_B, NOW)),
+        [5, 0]
+    );
 }
 
 #[test]
@@ -196,7 +199,11 @@ fn a_credential_is_never_replicated_or_sent_to_a_peer() {
     limiter.names().record(CLIENT_A, &identity);
     clients.track_client(0, CLIENT_A, &identity, NOW);
     admitted(&limiter, 0, CLIENT_A, NOW);
-    clients.replicate_denied_name(&limiter.check(&charge(0, CLIENT_A), NOW), &charge(0, CLIENT_A), NOW);
+    clients.replicate_denied_name(
+        &limiter.check(&charge(0, CLIENT_A), NOW),
+        &charge(0, CLIENT_A),
+        NOW,
+    );
     clients.hand_off_names(NOW);
     let question = SurveyQuery {
         keys: vec![(tier_id(&secret).0, CLIENT_A.0)],
@@ -372,7 +379,13 @@ fn all_nodes_converge_despite_loss_and_joins_and_then_fall_silent() {
 fn unencrypted_gossip_carries_limits_without_names() {
     let mut network = Network::new(1, false);
     network.join();
-    write(&network.nodes[0].0, CLIENT_A, Some("5/day"), Override::FOREVER, NOW);
+    write(
+        &network.nodes[0].0,
+        CLIENT_A,
+        Some("5/day"),
+        Override::FOREVER,
+        NOW,
+    );
     network.nodes[0]
         .0
         .clients()

@@ -36,7 +36,7 @@ pub use self::state::{AdmissionEnd, WaitLimits};
 /// After a stall, waiting requests check this often whether the node has caught up.
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The state machine of a request whose first decision was not final, because it listed rows in [`Decision::short`].
+/// The state machine of a request that must wait, because its first decision listed rows in [`Decision::short`].
 #[derive(Debug)]
 pub struct Admission {
     stage: AdmissionStage,

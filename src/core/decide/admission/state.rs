@@ -12,8 +12,8 @@ use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size::peer_timeout;
 use crate::table::RowRef;
 
-/// The wait for a lease, in peer timeouts. It covers the timeout of an arbiter, the next arbiter's timeout of the same node,
-/// and the round trips.
+/// The lease wait, as a multiple of the peer timeout. It allows for this node and then the next arbiter to time out on a failed
+/// arbiter, plus the round trips.
 const LEASE_WAIT_FACTOR: u32 = 3;
 
 /// The longest waits of a request. Zero disables a wait.

@@ -42,7 +42,9 @@ impl StageRunner<'_> {
             let next = match stage {
                 AdmissionStage::Start => self.start(),
                 AdmissionStage::Queued(wait) => self.poll_queue(wait),
-                AdmissionStage::AwaitWindowRoom { until } if self.request.now.monotonic < until => Break(stage),
+                AdmissionStage::AwaitWindowRoom { until } if self.request.now.monotonic < until => {
+                    Break(stage)
+                }
                 AdmissionStage::AwaitWindowRoom { .. } | AdmissionStage::TryLimits => self.try_limits(),
                 AdmissionStage::AwaitLeases { until } => self.poll_leases(until),
                 AdmissionStage::AwaitPool(wait) => self.poll_pool(wait.claim, wait.until, wait.is_queued),
@@ -79,7 +81,13 @@ impl StageRunner<'_> {
             let has_windows = !table.windows(charge.rule).is_empty();
             let uses_queue =
                 has_windows && queue.is_some() || self.with_remaining_wait(extra.response_queue).is_some();
-            if uses_queue && extra.queue_head_id(charge.key).status(counters, 1, now).slots_used > 0 {
+            if uses_queue
+                && extra
+                    .queue_head_id(charge.key)
+                    .status(counters, 1, now)
+                    .slots_used
+                    > 0
+            {
                 busy = busy.or(Some(charge));
             }
         }

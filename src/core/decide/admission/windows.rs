@@ -89,7 +89,11 @@ impl WindowWait {
                 }
             };
             match next {
-                WaitStep::Decide => decide(state, request, self.queue_entry.as_ref().map(|(_, handle)| handle)),
+                WaitStep::Decide => decide(
+                    state,
+                    request,
+                    self.queue_entry.as_ref().map(|(_, handle)| handle),
+                ),
                 WaitStep::Sleep => return Poll::Pending,
                 WaitStep::End(end) => return Poll::Ready(end),
             }

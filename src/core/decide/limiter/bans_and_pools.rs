@@ -189,7 +189,7 @@ impl Limiter {
         self.lift_ban_of(extra, key, now);
     }
 
-    /// Returns the end of the active ban of `key` under the rule at `place`.
+    /// Returns the end of the active ban of `key` under the rule at `index`.
     #[doc(hidden)]
     #[must_use]
     pub fn banned_until(&self, index: usize, key: KeyHash, now: UnixMillis) -> Option<UnixMillis> {
@@ -200,7 +200,7 @@ impl Limiter {
             .banned_until(now)
     }
 
-    /// Lifts the ban of `key` under the rule at `place`, and forgets its denials. Returns whether it was banned. The caller
+    /// Lifts the ban of `key` under the rule at `index`, and forgets its denials. Returns whether it was banned. The caller
     /// then wakes replication.
     pub fn lift_ban(&self, index: usize, key: KeyHash, now: UnixMillis) -> bool {
         let table = self.table.load();
@@ -216,7 +216,10 @@ impl Limiter {
             return false;
         };
         registers.lift_bans(now);
-        let denials = ban.denial_window.id.resets_of(key, ban.denial_window.period.window_at(now));
+        let denials = ban
+            .denial_window
+            .id
+            .resets_of(key, ban.denial_window.period.window_at(now));
         // With too many resets the ban is still lifted, and the next denial in this window renews it.
         let _ = self.counters.record_resets(&[denials], now);
         registers.banned_until(now).is_none()
@@ -247,7 +250,8 @@ impl Limiter {
             });
         }
         let families = table.rules.iter().filter(|(_, rule)| rule.overrides.is_none());
-        let families = families.filter_map(|(index, _)| Some((table.client_settings(index)?.family_id, index)));
+        let families =
+            families.filter_map(|(index, _)| Some((table.client_settings(index)?.family_id, index)));
         let families: HashMap<_, _> = families.collect();
         self.clients().for_each(OverrideKind::Ban, now, |ban| {
             let (key, until) = (ban.client.key(), ban.until());

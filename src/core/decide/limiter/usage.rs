@@ -41,7 +41,7 @@ pub struct KeyUsage {
 }
 
 impl Limiter {
-    /// Changes the usage of `key` in every window of the rule at `place`.
+    /// Changes the usage of `key` in every window of the rule at `index`.
     #[must_use]
     pub fn adjust(&self, index: usize, key: KeyHash, change: Adjustment, now: UnixMillis) -> KeyUsage {
         let (table, counters) = (self.table.load(), &*self.counters);
@@ -91,7 +91,7 @@ impl Limiter {
         usage
     }
 
-    /// Returns whether `hits` exceed a window of the rule at `place` on top of the counted hits of `key`. Unlike a decision,
+    /// Returns whether adding `hits` to the count of `key` would exceed a window of the rule at `index`. Unlike a decision,
     /// this ignores hits that an arbiter has granted to other nodes, which may not have spent them yet.
     #[must_use]
     pub fn exceeds_counted(&self, index: usize, key: KeyHash, hits: u64, now: UnixMillis) -> bool {
@@ -111,8 +111,8 @@ impl Limiter {
         })
     }
 
-    /// Replaces the limit of `key` in the current windows of the rule at `place`, or restores it with `None`. Applies to
-    /// rules that count by descriptor, outside of bounded mode.
+    /// Replaces the limit of `key` in the current windows of the rule at `index`, or restores it with `None`. Applies to rules
+    /// that count by descriptor, outside of bounded mode.
     pub fn state_limit(&self, index: usize, key: KeyHash, limit: Option<u64>, now: UnixMillis) {
         if limit.is_none() && !self.counters.has_per_request_limits(now) {
             return;
@@ -267,7 +267,11 @@ impl Limiter {
                 };
             }
             for row in &settled.changed_rows {
-                action = action.max(self.sync_action_for(row, settled.mode, (settled.window_usage, settled.limit)));
+                action = action.max(self.sync_action_for(
+                    row,
+                    settled.mode,
+                    (settled.window_usage, settled.limit),
+                ));
             }
         });
         if wakes {

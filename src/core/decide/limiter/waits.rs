@@ -23,8 +23,8 @@ impl Limiter {
         !shortfall.is_empty() && !shortfall.iter().any(is_bounded)
     }
 
-    /// Returns whether requests that already wait for the row of [`Decision::short`] leave too little of its limit for this
-    /// one. Always false for a request that waits for several rows.
+    /// Returns whether earlier waiting requests would leave too little of the row's limit for `shortfall`. Always false if it
+    /// has several rows.
     #[must_use]
     pub fn is_spoken_for(&self, shortfall: &[Shortfall], now: UnixMillis) -> bool {
         let [shortfall] = shortfall else { return false };
@@ -49,7 +49,11 @@ impl Limiter {
 
     /// Returns the rule table for a request that has waited since `first` was active. After two changes of the rules, an index
     /// in its `charges` can belong to another rule.
-    pub(crate) fn rule_table_for_waiter(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
+    pub(crate) fn rule_table_for_waiter(
+        &self,
+        first: Option<&Arc<RuleTable>>,
+        charges: &[Charge],
+    ) -> Arc<RuleTable> {
         let table = self.table.load();
         let retained =
             first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_indices(first, charges));

@@ -18,7 +18,7 @@ impl Rules {
     }
 
     /// Returns the set that results when `rules` replace these. A rule with the same name and key keeps its index. The others
-    /// take vacant or new indices, so there are never more than two sets of rules need.
+    /// take vacant or new indices, so the length is at most that of two sets of rules.
     pub(crate) fn replaced_by(&self, rules: Vec<Rule>) -> Self {
         let mut slots: Vec<Option<Rule>> = vec![None; self.0.len()];
         let mut added = Vec::new();

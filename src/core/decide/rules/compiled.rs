@@ -323,7 +323,8 @@ impl RuleTable {
         (0..self.entries.len()).filter_map(|rule| Some((rule, self.extra_limits(rule)?)))
     }
 
-    /// Returns whether no rule index in `charges`, computed for the `earlier` table, refers to a different rule in this one.
+    /// Returns whether each rule index in `charges` has the same rule in this table and the `earlier` one. Vacant indices are
+    /// ignored.
     pub(crate) fn keeps_indices(&self, earlier: &Self, charges: &[Charge]) -> bool {
         charges.iter().all(|charge| {
             let rules = self.rules.get(charge.rule).zip(earlier.rules.get(charge.rule));
@@ -364,7 +365,10 @@ impl RuleTable {
                 add(CompanionKind::Holds, RowRole::Holds(entry.id));
             }
             if entry.has_refunds {
-                add(CompanionKind::Refunds, RowRole::Companion(entry.admission_row_id()));
+                add(
+                    CompanionKind::Refunds,
+                    RowRole::Companion(entry.admission_row_id()),
+                );
             }
         }
         schedules

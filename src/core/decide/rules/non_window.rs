@@ -18,8 +18,8 @@ use crate::table::schedule::{Policy, RowRole, Schedule};
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
 const CONCURRENCY_RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The queue of a rule that counts only some statuses, for requests that wait for the responses to other requests. It holds the
-/// requests of several page loads, and times out before common client timeouts.
+/// The queue in which requests wait for earlier responses, under a rule that counts only some statuses. It fits the requests of
+/// several page loads, and times out before common client timeouts.
 const RESPONSE_QUEUE: QueueLimit = QueueLimit {
     wait_max: Duration::from_secs(10),
     requests_max: 1_024,
@@ -29,7 +29,8 @@ const RESPONSE_QUEUE: QueueLimit = QueueLimit {
 pub(crate) struct ExtraLimits {
     pub(crate) pools: SmallVec<[PoolEntry; 2]>,
     pub(crate) queue: Option<QueueLimit>,
-    /// The queue for requests that only holds would deny. Set if most of the rule's holds are refunded.
+    /// The queue for requests that would fit if the outstanding holds were refunded. Set if most of the rule's holds are
+    /// refunded.
     pub(crate) response_queue: Option<QueueLimit>,
     pub(crate) ban: Option<BanEntry>,
     /// The rule's family ID, if clients can have runtime limits.
@@ -274,7 +275,11 @@ impl PoolEntry {
         let (kind, period, reset) = match (self.shape.is_bucket(), is_denied) {
             (true, true) => (NonWindowKind::Bucket, self.shape.fill_time(), status.cost_fits_at),
             (true, false) => (NonWindowKind::Bucket, self.shape.fill_time(), status.full_at),
-            (false, _) => (NonWindowKind::Concurrency, CONCURRENCY_RETRY_AFTER, now.plus(CONCURRENCY_RETRY_AFTER)),
+            (false, _) => (
+                NonWindowKind::Concurrency,
+                CONCURRENCY_RETRY_AFTER,
+                now.plus(CONCURRENCY_RETRY_AFTER),
+            ),
         };
         WindowState {
             rule,

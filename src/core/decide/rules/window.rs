@@ -123,7 +123,9 @@ impl WindowEntry {
     /// Returns the window that contains `now` and the salt of its group, if they are cached.
     #[inline]
     pub(crate) fn cached_window_at(&self, now: UnixMillis) -> Option<(Window, u128)> {
-        self.cached_window.load().filter(|(window, _)| window.contains(now))
+        self.cached_window
+            .load()
+            .filter(|(window, _)| window.contains(now))
     }
 }
 

@@ -157,7 +157,10 @@ fn a_request_counts_in_all_windows_or_spends_rights_in_none() {
     for _ in 0..10 {
         let short = limiter.check(&[charge(0)], NOW);
         assert_eq!(short.outcome, Outcome::Denied { window: 1 });
-        assert_eq!((remaining(&short), shortfall_hits(&short)), (vec![3, 0, 498], vec![1]));
+        assert_eq!(
+            (remaining(&short), shortfall_hits(&short)),
+            (vec![3, 0, 498], vec![1])
+        );
         assert_eq!(rights(), [0, 3, 398]);
     }
     // Two windows lack rights: both are named.
@@ -231,7 +234,10 @@ fn a_key_without_room_is_denied_or_passes_uncounted_as_configured() {
         ];
         for charges in [&late[..1], &late[..]] {
             let decision = limiter.check(charges, NOW);
-            assert_eq!((is_admitted(&decision), shortfall_hits(&decision)), (passes, vec![]));
+            assert_eq!(
+                (is_admitted(&decision), shortfall_hits(&decision)),
+                (passes, vec![])
+            );
             assert!(decision.due == SyncAction::No && !decision.created);
         }
         let stats = limiter.counters().stats();

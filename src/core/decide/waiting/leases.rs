@@ -1,4 +1,4 @@
-//! The demand of waiting requests for a lease, and the denial of those that the limit has no room for.
+//! Tracks the hits that waiting requests need from a lease, and denies the requests that exceed the limit.
 //!
 //! A request counts its hits before it leaves its queue. Readers take the count first and skip requests that are being decided,
 //! so no request is counted twice. A skipped request that still waits announces its demand again.

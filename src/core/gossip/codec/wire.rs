@@ -187,7 +187,7 @@ pub(super) fn to_v3(frame: &Frame) -> WireFrame<BodyV3> {
     wrap_body(frame, body)
 }
 
-/// Checks a frame of version 1.
+/// Validates and converts a frame of version 1.
 pub(super) fn from_v1(wire: WireFrame<BodyV1>) -> Result<Frame, FrameError> {
     check_frame(wire, |body, sender| {
         Ok(match body {
@@ -197,7 +197,7 @@ pub(super) fn from_v1(wire: WireFrame<BodyV1>) -> Result<Frame, FrameError> {
     })
 }
 
-/// Checks a frame of version 2.
+/// Validates and converts a frame of version 2.
 pub(super) fn from_v2(wire: WireFrame<BodyV2>) -> Result<Frame, FrameError> {
     check_frame(wire, |body, sender| {
         Ok(match body {
@@ -207,7 +207,7 @@ pub(super) fn from_v2(wire: WireFrame<BodyV2>) -> Result<Frame, FrameError> {
     })
 }
 
-/// Checks a frame of version 3.
+/// Validates and converts a frame of version 3.
 pub(super) fn from_v3(wire: WireFrame<BodyV3>) -> Result<Frame, FrameError> {
     check_frame(wire, |body, sender| {
         Ok(match body {
@@ -410,7 +410,7 @@ fn delta_from_wire<G: Into<WireGroupV3>>(
     })
 }
 
-/// Adds a grant to `row_index`. A row's grants must be sorted by recipient, and duplicates are rejected.
+/// Adds a grant to `row`. A row's grants must be sorted by recipient, and duplicates are rejected.
 fn grant_from_wire(row: &mut DeltaRow, wire: &WireGrant) -> Result<(), FrameError> {
     if row.grants.len() >= GRANTS_MAX {
         return Err(FrameError::Bounds("takers of a row"));

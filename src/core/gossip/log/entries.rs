@@ -72,7 +72,8 @@ impl Chunk {
             return false;
         }
         for packed in &mut self.entries {
-            packed.version_offset += u32::try_from(by).expect("no more than to the newest, which was just looked at");
+            packed.version_offset +=
+                u32::try_from(by).expect("no more than to the newest, which was just looked at");
         }
         self.base_version = version;
         true
@@ -111,7 +112,10 @@ impl LogEntries {
             && let Some(offset) = chunk.offset(entry.version)
         {
             let rest = entry.row;
-            chunk.entries.push(PackedEntry { version_offset: offset, row: rest });
+            chunk.entries.push(PackedEntry {
+                version_offset: offset,
+                row: rest,
+            });
             return;
         }
         // Most logs are short, so the first chunk starts small. Longer logs fill their chunks.
@@ -141,12 +145,26 @@ impl LogEntries {
             unreachable!("not above the newest of its chunk, and the base is not above it");
         };
         let rest = entry.row;
-        let at = within.entries.partition_point(|packed| packed.version_offset <= offset);
-        within.entries.insert(at, PackedEntry { version_offset: offset, row: rest });
+        let at = within
+            .entries
+            .partition_point(|packed| packed.version_offset <= offset);
+        within.entries.insert(
+            at,
+            PackedEntry {
+                version_offset: offset,
+                row: rest,
+            },
+        );
         if within.entries.len() > CHUNK_LEN {
             let upper = within.entries.split_off(CHUNK_LEN / 2);
             let base = within.base_version;
-            self.chunks.insert(chunk + 1, Chunk { base_version: base, entries: upper });
+            self.chunks.insert(
+                chunk + 1,
+                Chunk {
+                    base_version: base,
+                    entries: upper,
+                },
+            );
         }
     }
 
@@ -169,7 +187,10 @@ impl LogEntries {
             let entries = chunk.entries.split_off(first.index);
             let base = chunk.base_version;
             let whole = self.chunks.split_off(first.chunk + 1);
-            upper.chunks = vec![Chunk { base_version: base, entries }];
+            upper.chunks = vec![Chunk {
+                base_version: base,
+                entries,
+            }];
             upper.chunks.extend(whole);
             self.chunks.retain(|chunk| !chunk.entries.is_empty());
         }

@@ -77,7 +77,8 @@ impl<T> LogProgress<T> {
         if continues || interval.to <= self.confirmed {
             return true;
         }
-        let is_fresh = |version: &&Version| **version > self.confirmed && !self.pending_rows.contains_key(version);
+        let is_fresh =
+            |version: &&Version| **version > self.confirmed && !self.pending_rows.contains_key(version);
         let fresh = versions.iter().filter(is_fresh).count();
         self.segments.len() + 2 <= SEGMENTS_MAX && self.pending_rows.len() + fresh <= pending_max
     }
@@ -99,7 +100,9 @@ impl<T> LogProgress<T> {
             let Some(last) = self.segments.pop_if(beyond) else {
                 break;
             };
-            let removed = self.pending_rows.split_off(&last.interval.after.saturating_add(1));
+            let removed = self
+                .pending_rows
+                .split_off(&last.interval.after.saturating_add(1));
             evicted.extend(removed.into_values());
         }
         evicted
@@ -221,8 +224,12 @@ impl<T> LogProgress<T> {
         self.segments.retain(|segment| segment.interval.to > closed);
         // A hostile peer may send the maximum version.
         let next = closed.checked_add(1);
-        let later = next.map(|next| self.pending_rows.split_off(&next)).unwrap_or_default();
-        std::mem::replace(&mut self.pending_rows, later).into_iter().collect()
+        let later = next
+            .map(|next| self.pending_rows.split_off(&next))
+            .unwrap_or_default();
+        std::mem::replace(&mut self.pending_rows, later)
+            .into_iter()
+            .collect()
     }
 }
 

@@ -21,7 +21,8 @@ const GAP_TIMEOUT: Duration = Duration::from_millis(3);
 /// The log of a dead replica is orphaned after this long without a delta. Relays reply on every tick if they have more.
 const ORPHANED_AFTER: Duration = Duration::from_secs(1);
 
-/// The maximum number of unlogged rows per log. Further rows cause adoption even while the owner is alive.
+/// The maximum number of merged rows per log that have no log position. This node adds further ones to its own log, even while
+/// the owner is alive.
 const UNLOGGED_ROWS_MAX: usize = 4096;
 
 /// The maximum log entries scanned per tick for a live row. It takes a millisecond after a large window has ended.
@@ -206,7 +207,9 @@ impl ReplicaLog {
     /// Advances `first_live_version` to the first live row, skipping at most `budget` entries. Skipped rows never become live again, so
     /// each entry is skipped only once.
     fn find_first_row(&mut self, rows: &RowStore, budget: &mut usize) {
-        let Some(from) = self.first_live_version else { return };
+        let Some(from) = self.first_live_version else {
+            return;
+        };
         for entry in self.entries.entries_after(from.saturating_sub(1)) {
             if *budget == 0 || rows.by_entry(entry).is_some() {
                 self.first_live_version = Some(entry.version());
@@ -292,7 +295,10 @@ impl ReplicaLog {
                     peer.raise_version(version);
                 }
                 self.entries.insert(LogEntry::new(version, row, subject));
-                self.first_live_version = Some(self.first_live_version.map_or(version, |first| first.min(version)));
+                self.first_live_version = Some(
+                    self.first_live_version
+                        .map_or(version, |first| first.min(version)),
+                );
             }
         }
     }
@@ -324,7 +330,8 @@ impl ReplicaLog {
         self.unlogged_rows.len() < UNLOGGED_ROWS_MAX
     }
 
-    /// Removes and returns the rows that no claim covers. Once the owner is dead, no node relays them in this log.
+    /// Removes and returns the merged rows that the confirmed part of the log does not cover. Once the owner is dead, no node
+    /// relays them in this log.
     pub(crate) fn take_unclaimed_rows(&mut self, rows: &RowStore) -> Vec<PendingRow> {
         let received = self.progress.take_pending().into_iter();
         let mut orphans: Vec<_> = received.filter(|pending| pending.has_raised_count).collect();
@@ -344,12 +351,17 @@ impl ReplicaLog {
 
     /// Returns whether the log has unclaimed rows and has received no delta for [`ORPHANED_AFTER`].
     pub(crate) fn is_orphaned(&self, now: Duration) -> bool {
-        let holds_unclaimed = || self.entries.entries_after(self.progress.confirmed()).next().is_some();
+        let holds_unclaimed = || {
+            self.entries
+                .entries_after(self.progress.confirmed())
+                .next()
+                .is_some()
+        };
         let waits = self.progress.has_pending() || !self.unlogged_rows.is_empty() || holds_unclaimed();
         waits && self.last_delta_at + ORPHANED_AFTER <= now
     }
 
-    /// Records a hole for the rejected row at `version`, which expires at `expires_at`.
+    /// Records a hole for the rejected row at `version`, which expires at `until`.
     pub(crate) fn reject_row(
         &mut self,
         version: Version,
@@ -475,8 +487,8 @@ impl ReplicaLogs {
         }
     }
 
-    /// Clears the expired holes in the logs of `owners`. If the table `has_room`, retracts claims to the other holes, so that
-    /// peers resend the rejected rows. Returns the rows above the holes that no claim covers any more.
+    /// Clears the expired holes in the logs of `owners`. If the table `has_room`, lowers each confirmed version to below any
+    /// other hole, so that peers resend the rejected rows. Returns the rows above the holes that are no longer confirmed.
     pub(crate) fn repair_holes(
         &mut self,
         owners: &[OriginIndex],

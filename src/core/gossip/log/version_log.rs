@@ -114,8 +114,8 @@ impl VersionLog {
         }
     }
 
-    /// Records that rows in a range up to `to` may be at later versions than they were released at, so that a part of the range
-    /// is not complete by itself.
+    /// Records that rows up to version `to` may have moved to later versions. A part of that range is then not complete by
+    /// itself.
     pub(crate) fn record_moved_rows(&mut self, to: Version) {
         self.rows_moved_up_to = self.rows_moved_up_to.max(to);
     }

@@ -14,7 +14,7 @@ use crate::table::{RowRef, RowView};
 
 /// Small counts of windows of at least this length are deferred instead of held back, because operators look them up.
 pub(crate) const LONG_WINDOW: Duration = Duration::from_secs(3600);
-/// With repair, such counts reach all nodes within ten seconds.
+/// The delay before a small count of a long window is pushed. With repair, it reaches all nodes within ten seconds.
 const SMALL_COUNT_DELAY: Duration = Duration::from_secs(5);
 
 /// The inputs, other than the row itself, that determine the urgency of a change.
@@ -152,7 +152,10 @@ impl PushQueue {
 
     /// Removes and returns the urgent and the dirty rows, regardless of the pacer.
     pub(crate) fn take_all(&mut self) -> (Vec<RowRef>, Vec<RowRef>) {
-        (std::mem::take(&mut self.urgent_rows), std::mem::take(&mut self.dirty_rows))
+        (
+            std::mem::take(&mut self.urgent_rows),
+            std::mem::take(&mut self.dirty_rows),
+        )
     }
 
     /// Removes and returns the adopted rows.
@@ -177,7 +180,10 @@ impl PushQueue {
 
     /// Returns the number of rows that wait for a push, and of adopted rows that wait for a position in the local log.
     pub(crate) fn sizes(&self) -> (usize, usize) {
-        (self.urgent_rows.len() + self.dirty_rows.len(), self.adopted_rows.len())
+        (
+            self.urgent_rows.len() + self.dirty_rows.len(),
+            self.adopted_rows.len(),
+        )
     }
 
     fn needs_push(&self) -> bool {

@@ -42,14 +42,20 @@ impl PeerClaims {
     /// covered than before.
     fn add_page(&mut self, page: &Digest) -> bool {
         let is_covered = page.up_to.is_some() && page.up_to <= self.last_covered_log;
-        if is_covered || page.above > self.last_covered_log && self.reordered_pages.len() >= REORDERED_PAGES_MAX {
+        if is_covered
+            || page.above > self.last_covered_log && self.reordered_pages.len() >= REORDERED_PAGES_MAX
+        {
             return false;
         }
         for entry in &page.entries {
-            let claimed = self.missing_versions.entry(entry.log.clone()).or_insert(entry.confirmed);
+            let claimed = self
+                .missing_versions
+                .entry(entry.log.clone())
+                .or_insert(entry.confirmed);
             *claimed = entry.confirmed.min(*claimed);
         }
-        self.reordered_pages.insert(page.above.clone(), page.up_to.clone());
+        self.reordered_pages
+            .insert(page.above.clone(), page.up_to.clone());
         let mut has_advanced = false;
         while let Some(next) = self.reordered_pages.first_entry()
             && *next.key() <= self.last_covered_log
@@ -110,7 +116,10 @@ impl CatchUp {
 
     /// Returns the peers that claim versions that this node still lacks.
     pub(crate) fn peers_ahead(&self) -> impl Iterator<Item = &ReplicaId> {
-        let lacking = self.peers.iter().filter(|(_, claims)| !claims.missing_versions.is_empty());
+        let lacking = self
+            .peers
+            .iter()
+            .filter(|(_, claims)| !claims.missing_versions.is_empty());
         lacking.map(|(peer, _)| peer)
     }
 

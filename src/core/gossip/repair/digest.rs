@@ -144,7 +144,9 @@ impl DigestWriter {
     /// identical one, and the peer was sent one recently. Any new count on either node changes its digest and ends this.
     pub(crate) fn is_redundant(&self, peer: &Origin, now: Duration) -> bool {
         let agrees = peer.in_sync_at().is_some_and(|at| at > self.unchanged_since);
-        let was_sent = peer.digest_sent_at().is_some_and(|at| now < at + IDLE_DIGEST_INTERVAL);
+        let was_sent = peer
+            .digest_sent_at()
+            .is_some_and(|at| now < at + IDLE_DIGEST_INTERVAL);
         self.is_idle(now) && agrees && was_sent
     }
 
@@ -258,7 +260,12 @@ fn origins_in_range<'a>(
 }
 
 /// Returns whether this node lacks any version of `log` up to `claimed`.
-pub(crate) fn lacks_versions(log: &ReplicaId, claimed: Version, origins: &Origins, logs: &ReplicaLogs) -> bool {
+pub(crate) fn lacks_versions(
+    log: &ReplicaId,
+    claimed: Version,
+    origins: &Origins,
+    logs: &ReplicaLogs,
+) -> bool {
     match origins.index_of(log) {
         Some(LOCAL) => false,
         Some(index) => logs.get(index).confirmed() < claimed,

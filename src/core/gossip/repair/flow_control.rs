@@ -44,7 +44,9 @@ impl RepairContinuations {
     /// replies with the same rows, only one is therefore continued.
     pub(crate) fn take_ready(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
         let is_complete = self.useful_frames >= REPLY_FRAMES_MAX;
-        let (peer, log, _) = self.truncated_reply.take_if(|(.., at)| is_complete || *at <= now)?;
+        let (peer, log, _) = self
+            .truncated_reply
+            .take_if(|(.., at)| is_complete || *at <= now)?;
         if self.useful_frames <= REPLY_FRAMES_MAX / 2 {
             return None;
         }

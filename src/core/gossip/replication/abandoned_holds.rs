@@ -30,7 +30,8 @@ impl HoldScan {
 }
 
 impl Replication {
-    /// Schedules a scan if `key` is a row of holds and `subject`, whose count in it has risen, is dead.
+    /// Schedules a scan for abandoned holds if `key` is a row of holds and the replica `subject` is dead. Call it when that
+    /// replica's count rises.
     pub(super) fn check_holds(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
         if key.rule.companion_kind() == Some(CompanionKind::Holds) && self.is_dead(subject) {
             self.hold_scan.schedule(now);

@@ -184,7 +184,8 @@ impl Replication {
         };
         let previous = self.counters.view(row).filter(|previous| previous.replicated);
         if previous.is_some_and(|previous| previous.own > previous.published) {
-            self.push_queue.enqueue(row, PushUrgency::NextTick, &mut self.rows);
+            self.push_queue
+                .enqueue(row, PushUrgency::NextTick, &mut self.rows);
         }
     }
 

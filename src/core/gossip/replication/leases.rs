@@ -33,7 +33,8 @@ impl Replication {
         };
         let confirmations = frame.confirmations.iter();
         let requests = confirmations.filter(|request| request.heard.is_none());
-        let answers = Vec::from_iter(requests.filter_map(|request| self.answer_confirmation(sender, request, now)));
+        let answers =
+            Vec::from_iter(requests.filter_map(|request| self.answer_confirmation(sender, request, now)));
         if let Some(address) = self.origins.get(sender).and_then(Origin::address) {
             self.outbox.send_confirmations(&answers, address, now);
         }
@@ -41,7 +42,12 @@ impl Replication {
     }
 
     /// Merges the count in a confirmation request, and returns the answer.
-    fn answer_confirmation(&mut self, sender: OriginIndex, request: &Confirmation, now: Now) -> Option<Confirmation> {
+    fn answer_confirmation(
+        &mut self,
+        sender: OriginIndex,
+        request: &Confirmation,
+        now: Now,
+    ) -> Option<Confirmation> {
         let Confirmation { key, count, .. } = *request;
         if key.window.start > now.wall.plus(self.config.max_clock_skew) {
             return None;

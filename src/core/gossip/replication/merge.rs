@@ -202,7 +202,7 @@ impl Replication {
         }
     }
 
-    /// Adopts the rows of `log` that no claim covers, so that they are relayed in the local log.
+    /// Takes over the rows that the confirmed part of `log` does not cover, so that they are relayed in the local log.
     pub(super) fn adopt_unclaimed_rows(&mut self, log: OriginIndex) {
         let orphans = self.logs.get_mut(log).take_unclaimed_rows(&self.rows);
         self.push_queue.adopt(orphans);

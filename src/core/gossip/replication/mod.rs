@@ -33,7 +33,7 @@ use super::push::load::PushLoad;
 use super::push::unsent::PushQueue;
 use super::repair::catch_up::CatchUp;
 use super::repair::digest::DigestWriter;
-use super::repair::flow_control::{RepairContinuations, DeferredDigests};
+use super::repair::flow_control::{DeferredDigests, RepairContinuations};
 use super::rows::context::KnownState;
 use super::rows::origin::Origins;
 use super::rows::store::RowStore;
@@ -332,8 +332,8 @@ impl Replication {
         leases.set_support(known, support);
     }
 
-    /// Enables burst protection for requests that wait up to `patience` for a lease ([`crate::decide::Admission`]). With
-    /// zero, the initial value, the replicated counts alone decide.
+    /// Enables burst protection for requests that wait up to `wait_max` for a lease ([`crate::decide::Admission`]). With zero,
+    /// the initial value, the replicated counts alone decide.
     pub fn set_confirmation_patience(&mut self, wait_max: Duration) {
         let (leases, known) = self.borrow_leases();
         leases.set_wait_max(known, wait_max);

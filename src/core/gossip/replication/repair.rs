@@ -35,8 +35,8 @@ impl Replication {
         }
         self.reply_to_digest(peer, digest, now);
         let mut entries = digest.entries.iter();
-        let lacks =
-            entries.any(|entry| digest::lacks_versions(&entry.log, entry.confirmed, &self.origins, &self.logs));
+        let lacks = entries
+            .any(|entry| digest::lacks_versions(&entry.log, entry.confirmed, &self.origins, &self.logs));
         let origin = self.origins.get(peer);
         let was_sent = origin.is_some_and(|origin| origin.has_recent_digest(now.monotonic));
         // A node that is catching up sends requests at its own pace.

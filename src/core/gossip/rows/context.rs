@@ -15,7 +15,7 @@ pub(crate) struct KnownState<'a> {
 }
 
 impl KnownState<'_> {
-    /// Returns the hits of `key` that belong to no replica's count, because its row was evicted.
+    /// Returns the hits that the row of `key` carries over from an evicted row. They belong to no replica's count.
     pub(crate) fn inherited_hits(self, key: &RowKey) -> u64 {
         let state = self.counters.find(key).and_then(|row| self.rows.get(row));
         let replicated = state.map_or(0, |state| state.peers_sum());

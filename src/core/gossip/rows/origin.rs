@@ -539,7 +539,10 @@ mod tests {
             .map(|at| (replica(at), address))
             .collect();
         let fresh = origins.handle_membership(&members, Duration::ZERO).joined;
-        assert_eq!((fresh.len(), origins.take_ignored_count()), (RESERVED_FOR_MEMBERS, 1));
+        assert_eq!(
+            (fresh.len(), origins.take_ignored_count()),
+            (RESERVED_FOR_MEMBERS, 1)
+        );
     }
 
     #[test]

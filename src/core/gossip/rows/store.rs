@@ -213,8 +213,9 @@ impl RowStore {
     ) -> bool {
         let mut windows = self.windows.range(..=ended);
         self.rescan_cursor > 0
-            || windows
-                .any(|(end, rows)| *end <= expired && !is_retained(*end) || rows.visited_slots < rows.slots.len())
+            || windows.any(|(end, rows)| {
+                *end <= expired && !is_retained(*end) || rows.visited_slots < rows.slots.len()
+            })
     }
 
     /// Returns all rows.
@@ -223,7 +224,10 @@ impl RowStore {
     }
 
     fn rows_in(&self, slots: Range<usize>) -> impl Iterator<Item = RowRef> {
-        let indices = (0_u32..).zip(&self.arena_indices).take(slots.end).skip(slots.start);
+        let indices = (0_u32..)
+            .zip(&self.arena_indices)
+            .take(slots.end)
+            .skip(slots.start);
         indices.filter_map(|(slot, _)| self.by_slot(slot).map(|(row, _)| row))
     }
 }

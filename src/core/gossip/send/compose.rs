@@ -75,7 +75,10 @@ impl<'a> DeltaBuilder<'a> {
     fn add_entries(&mut self, max: usize) {
         let (log, parts) = (self.log, self.state);
         let end = self.to_version;
-        for entry in log.entries_after(self.after_version).take_while(|entry| entry.version() <= end) {
+        for entry in log
+            .entries_after(self.after_version)
+            .take_while(|entry| entry.version() <= end)
+        {
             let Some((row, state)) = parts.rows.by_entry(entry) else {
                 continue;
             };

@@ -106,7 +106,9 @@ impl Balance {
         self.deficit -= shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
         if self.deficit < 0 {
             let paid = self.held_units.min(-self.deficit);
-            let overflow = shape.tokens_to_units(queued).min(LATE_TIMER_GRACE_MS * i128::from(shape.rate));
+            let overflow = shape
+                .tokens_to_units(queued)
+                .min(LATE_TIMER_GRACE_MS * i128::from(shape.rate));
             (self.held_units, self.deficit) = (self.held_units - paid, (self.deficit + paid).max(-overflow));
         }
         if now > self.refilled_at || self.refilled_at.since(now) > CLOCK_JITTER {
@@ -183,7 +185,8 @@ impl Balance {
 
     /// Returns the arguments of [`Balance::replace`], with `queued` tokens added to the holds.
     pub(crate) fn to_nanos(self, shape: PoolShape, queued: u64) -> [u64; 2] {
-        [self.deficit, self.held_units + shape.tokens_to_units(queued)].map(|units| shape.units_to_nanos(units))
+        [self.deficit, self.held_units + shape.tokens_to_units(queued)]
+            .map(|units| shape.units_to_nanos(units))
     }
 
     /// Keeps the missing tokens when the shape changes. A smaller burst can empty the bucket, but causes no debt.
@@ -206,11 +209,15 @@ impl Balance {
     }
 
     pub(crate) fn without_holds(self) -> Self {
-        Self { held_units: 0, ..self }
+        Self {
+            held_units: 0,
+            ..self
+        }
     }
 
     pub(crate) fn full_at(self, shape: PoolShape) -> UnixMillis {
-        self.refilled_at.plus(shape.units_to_time(self.deficit + self.held_units))
+        self.refilled_at
+            .plus(shape.units_to_time(self.deficit + self.held_units))
     }
 
     /// Returns the number of whole tokens available.
@@ -228,7 +235,10 @@ impl Balance {
 
     /// Returns the time until the bucket can serve requests with a total cost of `tokens`.
     pub(crate) fn wait_time(self, shape: PoolShape, tokens: u64) -> Duration {
-        shape.units_to_time(self.deficit + self.held_units + shape.tokens_to_units(tokens) - shape.tokens_to_units(shape.capacity))
+        shape.units_to_time(
+            self.deficit + self.held_units + shape.tokens_to_units(tokens)
+                - shape.tokens_to_units(shape.capacity),
+        )
     }
 }
 

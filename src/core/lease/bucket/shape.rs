@@ -102,7 +102,8 @@ impl BucketShapes {
         arbitrates: impl Fn(KeyHash) -> bool,
         now: UnixMillis,
     ) {
-        let mut keys = BTreeSet::from_iter(self.client_shapes.keys().chain(old.client_shapes.keys()).copied());
+        let mut keys =
+            BTreeSet::from_iter(self.client_shapes.keys().chain(old.client_shapes.keys()).copied());
         for (&rule, bucket) in self.buckets.iter() {
             let previous = old.buckets.get(&rule);
             if previous.is_some_and(|previous| previous.shape != bucket.shape) {
@@ -171,7 +172,9 @@ impl Bucket {
             let pool = PoolKey { rule: self.id, key };
             if previous.id != self.id && self.is_shared(counters) {
                 // A lease from an earlier use of this ID ignores the new level.
-                counters.pools().with_pool(pool, None, |pool, _| pool.reset_account());
+                counters
+                    .pools()
+                    .with_pool(pool, None, |pool, _| pool.reset_account());
             } else if previous.id != self.id {
                 // Without an arbiter, a later limit of the client converts only its pool.
                 let (registers, shape) = to;

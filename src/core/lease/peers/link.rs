@@ -108,7 +108,8 @@ impl Link {
 
     /// Returns whether the link needs an echo, and no probe is outstanding.
     pub(crate) fn needs_probe(&self) -> bool {
-        self.unanswered_probes.is_none() && (self.condition_unconfirmed_since.is_some() || self.round_trip.is_none())
+        self.unanswered_probes.is_none()
+            && (self.condition_unconfirmed_since.is_some() || self.round_trip.is_none())
     }
 
     /// Returns how long the peer has not answered, or `None` if it is not suspected.
@@ -182,10 +183,15 @@ impl Link {
     /// Returns whether to send another probe. A node that `has_socket_backlog` in reading its socket suspects no peer.
     pub(crate) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
-        let Some(probes) = self.unanswered_probes.as_mut().filter(|probes| probes.retry_at <= now) else {
+        let Some(probes) = self
+            .unanswered_probes
+            .as_mut()
+            .filter(|probes| probes.retry_at <= now)
+        else {
             return false;
         };
-        self.is_suspected |= !is_behind && probes.count >= UNANSWERED_PROBES_MIN && now >= probes.since + timeout;
+        self.is_suspected |=
+            !is_behind && probes.count >= UNANSWERED_PROBES_MIN && now >= probes.since + timeout;
         probes.count = probes.count.saturating_add(1);
         // A suspected peer is used again soon after an outage, regardless of its round-trip time.
         let interval = if self.is_suspected {

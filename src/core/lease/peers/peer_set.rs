@@ -237,7 +237,8 @@ impl Peers {
         }
         let batch = self.outgoing.entry(peer).or_default();
         // The requests of a single client gain nothing by batching.
-        self.has_urgent_message |= self.last_client.replace(row.key) == Some(row.key) && batch.messages.is_empty();
+        self.has_urgent_message |=
+            self.last_client.replace(row.key) == Some(row.key) && batch.messages.is_empty();
         batch.messages.push((row, message));
         batch.wants_echo |= message.is_request() || message.is_recall();
         self.has_urgent_message |= !message.is_request();

@@ -296,7 +296,13 @@ mod tests {
     #[test]
     fn a_suspend_is_a_stall_unless_the_node_has_no_peers() {
         for has_peers in [true, false] {
-            let (mut detector, status) = (StallDetector::default(), GossipStatus { has_peers, ..IDLE_STATUS });
+            let (mut detector, status) = (
+                StallDetector::default(),
+                GossipStatus {
+                    has_peers,
+                    ..IDLE_STATUS
+                },
+            );
             iterate(&mut detector, status, 0);
             let now = Now {
                 monotonic: MS,

@@ -141,7 +141,8 @@ impl PoolLeases {
         for key in self.holdings.expired(cx.now.monotonic) {
             self.review(cx, key, ReviewTrigger::Timer);
         }
-        self.changed_ledgers.extend(self.ledgers.expired(cx.now.monotonic));
+        self.changed_ledgers
+            .extend(self.ledgers.expired(cx.now.monotonic));
     }
 
     /// Reports the remaining pools, and drops idle ledgers.

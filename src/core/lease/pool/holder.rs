@@ -3,7 +3,7 @@
 use super::PoolKey;
 use super::arbiter::{PoolLeases, registers, send};
 use super::message::{PoolGrant, PoolRecall, PoolReport};
-use super::state::{Pool, REPLY_TTL, PoolSharing};
+use super::state::{Pool, PoolSharing, REPLY_TTL};
 use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;

@@ -38,13 +38,14 @@ pub(crate) use self::key::PoolKey;
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
 pub use self::permit::Permit;
 pub(crate) use self::permit::{PoolRef, PoolRequest, PoolStatus, WaitPolicy};
-pub(crate) use self::state::{Pool, QueueLimit, RequestState, PoolSharing};
+pub(crate) use self::state::{Pool, PoolSharing, QueueLimit, RequestState};
 pub(crate) use super::bucket::balance::{PoolShape, SAVED_REFILL_TIME_MIN};
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.
 const ROWS_PER_POOL: u32 = 4;
-/// A small `limits.max_keys` must not limit the number of keys with requests in flight.
+/// The minimum capacity of a shard, so that a small `limits.max_keys` does not limit the number of keys with requests in
+/// flight.
 const POOLS_PER_SHARD_MIN: usize = 1 << 10;
 /// The number of old pools checked for removal on each insert: normally, and in a full shard.
 const POOLS_SWEPT_PER_INSERT: usize = 2;
@@ -190,7 +191,10 @@ impl Pools {
 
     /// Records that a bucket moves from one ID to another. Returns whether the new ID was used before.
     pub(crate) fn replace_id(&self, from: RuleId, to: RuleId) -> bool {
-        let mut former_ids = self.former_bucket_ids.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut former_ids = self
+            .former_bucket_ids
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         former_ids.insert(from);
         former_ids.remove(&to)
     }
@@ -217,7 +221,11 @@ impl Pools {
 
     /// Returns the pools to report to their arbiters, sorted by key: the nonurgent ones if `is_tick`, else the urgent ones.
     pub(crate) fn take_pools_to_report(&self, is_tick: bool) -> Vec<PoolKey> {
-        let list = if is_tick { &self.tick_reports } else { &self.urgent_reports };
+        let list = if is_tick {
+            &self.tick_reports
+        } else {
+            &self.urgent_reports
+        };
         let mut keys: Vec<_> = (0..list.len()).filter_map(|_| list.pop()).collect();
         keys.sort_unstable();
         keys.dedup();
@@ -271,7 +279,12 @@ impl Pools {
         let is_urgent = urgency == ReportUrgency::Now;
         if urgency > entry.queued_urgency {
             entry.queued_urgency = urgency;
-            if is_urgent { &self.urgent_reports } else { &self.tick_reports }.push(key);
+            if is_urgent {
+                &self.urgent_reports
+            } else {
+                &self.tick_reports
+            }
+            .push(key);
         }
         // A dropped request may have queued the pool without waking the gossip thread.
         is_urgent

@@ -10,7 +10,7 @@ use stateright::{Model, Property};
 use weir_rules::{Now, UnixMillis};
 
 use super::ledger::{PoolCluster, PoolLedger};
-use super::state::{Pool, QueueLimit, PoolSharing};
+use super::state::{Pool, PoolSharing, QueueLimit};
 use crate::bounded::model::{assert_holds, assert_violates};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;

@@ -7,7 +7,7 @@ use std::task::Waker;
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};
 
-use super::state::{Pool, QueueLimit, RequestState, PoolSharing};
+use super::state::{Pool, PoolSharing, QueueLimit, RequestState};
 use super::{PoolKey, ShardEntry};
 use crate::counters::Counters;
 use crate::lease::bucket::balance::PoolShape;
@@ -89,8 +89,8 @@ impl PoolRef {
         });
     }
 
-    /// Replaces the `slots_used` tokens of an admitted request by its `cost`. The bucket keeps its shape, and is refilled at least until `now`.
-    /// Returns whether replication must be woken.
+    /// Replaces the `held` tokens of an admitted request by its `cost`. The bucket keeps its shape, and is refilled at least
+    /// until `now`. Returns whether replication must be woken.
     pub(crate) fn settle(self, counters: &Counters, held: u64, cost: u64, now: UnixMillis) -> bool {
         if cost == held && !self.has_holds {
             return false;
@@ -226,8 +226,8 @@ impl PoolRequest {
         });
     }
 
-    /// Decides the request by the arbiter's last reply. If the next `is_overdue`, all nodes may do this, so each admits only
-    /// one request until it arrives.
+    /// Decides the request by the arbiter's last reply. If the next reply `is_overdue`, all nodes may do this, so each admits
+    /// only one request until it arrives.
     pub(crate) fn decide_without_lease(&mut self, is_overdue: bool, now: UnixMillis) {
         let (ticket, cost) = (self.ticket, self.cost);
         self.advance(now, |pool, sharing| {

@@ -143,8 +143,9 @@ impl Waiters {
     pub(crate) fn deny(&mut self, ticket: u64, available: u64) -> bool {
         self.queued_count < self.len()
             && self.first().is_some_and(|first| first.ticket < ticket)
-            && self
-                .deny_where(|waiter| waiter.ticket < ticket && !waiter.is_in_rule_queue && waiter.cost > available)
+            && self.deny_where(|waiter| {
+                waiter.ticket < ticket && !waiter.is_in_rule_queue && waiter.cost > available
+            })
     }
 
     /// Denies the requests that cost more than `capacity`, queued or not.

@@ -1,4 +1,5 @@
-//! A copy of an arbiter's own slots and holds on the key's next arbiter, which cannot poll the arbiter while it is stalled.
+//! A copy of an arbiter's own slots and holds, stored on the key's next arbiter. That node cannot poll the arbiter during a
+//! stall.
 
 use std::collections::BTreeMap;
 

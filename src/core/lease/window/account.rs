@@ -65,7 +65,10 @@ impl LeaseAccount {
 
     /// Returns whether requests are waiting for hits that have not been requested from the arbiter yet.
     pub(crate) fn needs_request(&self, usage: &LeaseUsage) -> bool {
-        usage.demand.uncovered_hits > 0 && self.pending_request.is_none_or(|(_, wanted)| wanted < usage.wanted_count())
+        usage.demand.uncovered_hits > 0
+            && self
+                .pending_request
+                .is_none_or(|(_, wanted)| wanted < usage.wanted_count())
     }
 
     /// Stops waiting for a reply. A late reply still raises the lease.
@@ -90,7 +93,8 @@ impl LeaseAccount {
             grant.status,
             GrantStatus::Complete | GrantStatus::Exhausted { .. }
         ) {
-            self.pending_request.take_if(|(serial, _)| *serial <= grant.serial);
+            self.pending_request
+                .take_if(|(serial, _)| *serial <= grant.serial);
         }
         true
     }

@@ -39,7 +39,7 @@ pub(crate) enum ReviewCause {
     },
 }
 
-/// Returns the row's lease ceiling, capped at the bound that an arbiter without a ledger derives from the count.
+/// Returns the row's lease ceiling, capped at the upper bound that a new arbiter would derive from the replicated count.
 fn ceiling_without_ledger(counters: &Counters, leased: &LeasedRow) -> u64 {
     let most = size::upper_bound(leased.view.own, leased.effective_limit, counters.lead().nodes());
     leased.lease.ceiling.min(most)
@@ -109,7 +109,8 @@ impl WindowLeases {
                     count,
                     demand: LeaseDemand::default(),
                 };
-                let report = LeaseAccount::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
+                let report =
+                    LeaseAccount::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
                 cx.peers.send(from, key, LeaseMessage::LeaseReport(report));
             }
             return;
@@ -152,7 +153,13 @@ impl WindowLeases {
         cx.counters.waiting().remain(row, leased.remaining());
         let usage = usage_of(cx.counters, row, &leased);
         let ceiling = leased.lease.ceiling;
-        let is_low = size::needs_renewal(usage.count, ceiling, leased.total(), leased.effective_limit, nodes);
+        let is_low = size::needs_renewal(
+            usage.count,
+            ceiling,
+            leased.total(),
+            leased.effective_limit,
+            nodes,
+        );
         let has_waiters = usage.demand.covered_hits + usage.demand.uncovered_hits > 0;
         if !(has_waiters || is_recall || is_low && trigger == ReviewCause::Hits) {
             if trigger == ReviewCause::Retry
@@ -203,11 +210,17 @@ impl WindowLeases {
         let had_request = account.has_request();
         match trigger {
             ReviewCause::Recall { keep, preempts, .. } => {
-                let needed = if preempts { usage.count } else { usage.covered_count() };
+                let needed = if preempts {
+                    usage.count
+                } else {
+                    usage.covered_count()
+                };
                 account.release(needed + keep, serials);
             }
             // The unused part is too small for any waiting request, and releasing it now voids no grant.
-            _ if usage.demand.uncovered_hits > 0 && !had_request => account.release(usage.covered_count(), serials),
+            _ if usage.demand.uncovered_hits > 0 && !had_request => {
+                account.release(usage.covered_count(), serials)
+            }
             _ => {}
         }
         let stored = cx.counters.lease(row);
@@ -254,7 +267,13 @@ impl WindowLeases {
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
             if let Some(leased) = cx.counters.leased_row(row, cx.now.wall) {
                 let ceiling = ceiling_without_ledger(cx.counters, &leased);
-                cx.counters.set_lease(row, Lease { ceiling, peer_hits: 0 });
+                cx.counters.set_lease(
+                    row,
+                    Lease {
+                        ceiling,
+                        peer_hits: 0,
+                    },
+                );
             }
         }
     }

@@ -168,7 +168,10 @@ impl Ledger {
         if self.waiting_nodes.is_empty() {
             targets.clear();
         }
-        let waiting = self.waiting_nodes.iter().filter_map(|(node, _)| self.entry(*node));
+        let waiting = self
+            .waiting_nodes
+            .iter()
+            .filter_map(|(node, _)| self.entry(*node));
         let uncovered = waiting.filter(|entry| entry.unmet_hits() > 0);
         let first = uncovered.map(Holder::priority).min();
         for (node, is_repeated) in self.track_recalls(&targets, keep, cluster, now) {
@@ -211,8 +214,8 @@ impl Ledger {
         let own = self.balance(node, cluster, now).spent;
         let spent = total.spent + report.wanted.saturating_sub(own);
         // Spare hits could not be recalled in time from a lagging node.
-        let spare =
-            size::spare_hits(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_responsive(node));
+        let spare = size::spare_hits(report.wanted, spent, room, cluster.nodes)
+            * u64::from(cluster.is_responsive(node));
         if outlook.may_lease_spare {
             self.raise_lease(node, total, cluster, now, |entry, most| {
                 entry.lease = entry.lease.max(most.min(report.wanted + spare));

@@ -245,7 +245,10 @@ impl Model for LeaseModel {
         let node = |me| {
             let mut serials = SerialCounter::default();
             Node {
-                account: LeaseAccount::open(size::implicit_lease(self.limit, self.cluster_size_at(me)), &mut serials),
+                account: LeaseAccount::open(
+                    size::implicit_lease(self.limit, self.cluster_size_at(me)),
+                    &mut serials,
+                ),
                 serials,
                 reports: 0,
                 arbiter: usize::from(self.fault == Fault::TwoArbiters && me == 2),
@@ -292,7 +295,9 @@ impl Model for LeaseModel {
         let deliverable = state.network.iter().filter(|(_, to, _)| *to >= first_live);
         actions.extend(deliverable.map(|(from, to, message)| Action::Deliver(*from, *to, *message)));
         match self.fault {
-            Fault::IdleLedger if !state.has_dropped_ledger && state.nodes.iter().all(|node| node.waiting == 0) => {
+            Fault::IdleLedger
+                if !state.has_dropped_ledger && state.nodes.iter().all(|node| node.waiting == 0) =>
+            {
                 actions.push(Action::DropLedger);
             }
             Fault::Crash if first_live == 0 => actions.push(Action::Crash),

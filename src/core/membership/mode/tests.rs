@@ -215,7 +215,10 @@ fn a_window_that_all_nodes_committed_to_is_bounded_on_late_nodes() {
                         node.unbounded_windows.insert((rule, start));
                     }
                     let admitted = node.unbounded_windows.contains(&(rule, start));
-                    assert!(!admitted || !node.has_announced_bounded(start), "vouched for: {told:?}");
+                    assert!(
+                        !admitted || !node.has_announced_bounded(start),
+                        "vouched for: {told:?}"
+                    );
                 }
             }
         }

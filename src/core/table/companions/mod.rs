@@ -100,7 +100,8 @@ impl CounterTable {
         };
         let policy = self.policies.get(rule, key.window);
         let counts = self.counts_of(&self.cost_row(key, rule));
-        counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode)) + self.previous_generation_holds(key)
+        counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode))
+            + self.previous_generation_holds(key)
     }
 
     /// Returns the row of `rule` that counts the settled costs of the current `holds`.
@@ -170,7 +171,7 @@ impl CounterTable {
         self.loosest_policy(key.rule, key.window).filter(|_| is_audited)
     }
 
-    /// Returns whether a window that lasts until `time` or longer may have a stated limit.
+    /// Returns whether requests may have supplied their own limit for a window that lasts until `time` or longer.
     pub(crate) fn has_per_request_limits(&self, time: UnixMillis) -> bool {
         self.companions.per_request_limits_until.load(Relaxed) >= time.0
     }

@@ -37,7 +37,11 @@ impl ChangedList {
     #[inline]
     pub(crate) fn push(&self, slots: &SlotArray, index: u32) {
         let link = slots[index].next_changed();
-        if link.load(SeqCst) != UNLINKED || link.compare_exchange(UNLINKED, END_OF_LIST, SeqCst, Relaxed).is_err() {
+        if link.load(SeqCst) != UNLINKED
+            || link
+                .compare_exchange(UNLINKED, END_OF_LIST, SeqCst, Relaxed)
+                .is_err()
+        {
             return;
         }
         let mut head = self.pushed_head.load(Relaxed);

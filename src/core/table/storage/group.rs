@@ -103,7 +103,9 @@ impl Group {
     /// Records the `counts` of an evicted row. Returns false if other keys may inherit them.
     pub(crate) fn record_evicted(&self, fingerprint: u128, counts: Counts) -> bool {
         let hits = match self.rule.companion_kind() {
-            None | Some(CompanionKind::Holds | CompanionKind::Refunds) if self.is_local_mode.load(Relaxed) => {
+            None | Some(CompanionKind::Holds | CompanionKind::Refunds)
+                if self.is_local_mode.load(Relaxed) =>
+            {
                 counts.own
             }
             None | Some(CompanionKind::Holds | CompanionKind::Refunds) => counts.total(),
@@ -133,7 +135,9 @@ impl Group {
     /// Counts a row that is about to be created. Returns false if the group is closed.
     pub(crate) fn reserve_row(&self) -> bool {
         self.row_count
-            .fetch_update(AcqRel, Acquire, |rows| (rows < CLOSED_ROW_COUNT - 1).then(|| rows + 1))
+            .fetch_update(AcqRel, Acquire, |rows| {
+                (rows < CLOSED_ROW_COUNT - 1).then(|| rows + 1)
+            })
             .is_ok()
     }
 
@@ -144,7 +148,9 @@ impl Group {
 
     /// Closes the group permanently if it has no rows, so that its index can be reused. Returns whether it did.
     fn close(&self) -> bool {
-        self.row_count.compare_exchange(0, CLOSED_ROW_COUNT, AcqRel, Acquire).is_ok()
+        self.row_count
+            .compare_exchange(0, CLOSED_ROW_COUNT, AcqRel, Acquire)
+            .is_ok()
     }
 
     /// Returns the number of rows in the group.

@@ -73,7 +73,9 @@ impl Index {
     /// Returns an index for `rows` rows, a quarter to half full. At two thirds, one row in 66,000 would find both of its
     /// buckets full, and cause an eviction below the capacity.
     pub(crate) fn new(rows: u32) -> Self {
-        let buckets = (rows as usize * 2).div_ceil(ENTRIES_PER_BUCKET).next_power_of_two();
+        let buckets = (rows as usize * 2)
+            .div_ceil(ENTRIES_PER_BUCKET)
+            .next_power_of_two();
         Self {
             buckets: Slab::new(buckets),
         }
@@ -113,7 +115,15 @@ impl Index {
     pub(crate) fn entries(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
         pair.buckets.into_iter().flat_map(move |bucket| {
             let entries = self.buckets[bucket].entries.iter().enumerate();
-            entries.map(move |(way, entry)| (EntryPosition { bucket, entry_index: way }, IndexEntry(entry.load(SeqCst))))
+            entries.map(move |(way, entry)| {
+                (
+                    EntryPosition {
+                        bucket,
+                        entry_index: way,
+                    },
+                    IndexEntry(entry.load(SeqCst)),
+                )
+            })
         })
     }
 
@@ -163,7 +173,10 @@ impl Index {
                 .map(|(way, _)| way);
             let first = ways.next();
             (
-                first.map(|way| EntryPosition { bucket, entry_index: way }),
+                first.map(|way| EntryPosition {
+                    bucket,
+                    entry_index: way,
+                }),
                 first.map_or(0, |_| 1 + ways.count()),
             )
         });

@@ -129,7 +129,9 @@ const PEER_HITS_SHIFT: u32 = 64 - LOCAL_COUNT_SHIFT;
 const LEASE_PEER_HITS_MAX: u64 = (LEASE_FLAG - 1) >> PEER_HITS_SHIFT;
 
 fn pack_lease(lease: Lease) -> u64 {
-    LEASE_FLAG | lease.peer_hits.min(LEASE_PEER_HITS_MAX) << PEER_HITS_SHIFT | lease.ceiling.min(LOCAL_COUNT_MAX)
+    LEASE_FLAG
+        | lease.peer_hits.min(LEASE_PEER_HITS_MAX) << PEER_HITS_SHIFT
+        | lease.ceiling.min(LOCAL_COUNT_MAX)
 }
 
 #[inline]
@@ -234,7 +236,9 @@ const TAGGED_VALUE_MAX: u64 = (1 << EPOCH_TAG_SHIFT) - 1;
 const PEER_SUM_BIAS: i64 = 1 << (EPOCH_TAG_SHIFT - 1);
 
 fn encode_peer_sum(sum: i64) -> u64 {
-    sum.clamp(-PEER_SUM_BIAS, PEER_SUM_BIAS - 1).wrapping_add(PEER_SUM_BIAS).cast_unsigned()
+    sum.clamp(-PEER_SUM_BIAS, PEER_SUM_BIAS - 1)
+        .wrapping_add(PEER_SUM_BIAS)
+        .cast_unsigned()
 }
 
 fn decode_peer_sum(word: u64) -> i64 {
@@ -320,7 +324,8 @@ impl Slot {
     )]
     pub(crate) fn evictions_since_insert(&self, evictions: u64) -> Option<u32> {
         let inserted = self.claim.load(Relaxed);
-        (inserted & EVICTION_COUNT_FLAG != 0).then(|| (evictions as u32).wrapping_sub(inserted) & !EVICTION_COUNT_FLAG)
+        (inserted & EVICTION_COUNT_FLAG != 0)
+            .then(|| (evictions as u32).wrapping_sub(inserted) & !EVICTION_COUNT_FLAG)
     }
 
     /// Releases a slot that this thread claimed, or whose row it removed.
@@ -343,10 +348,14 @@ impl Slot {
     /// Makes the prepared row live, with the initial counts `first`.
     pub(crate) fn activate(&self, first: Counts) {
         let epoch = self.epoch.load(Relaxed);
-        self.peers.store(tag_with_epoch(epoch, encode_peer_sum(first.peers)), Release);
-        self.published.store(tag_with_epoch(epoch, first.published_hits), Release);
-        self.allowance
-            .store(tag_with_epoch(epoch, first.allowance.min(LOCAL_COUNT_MAX)), Release);
+        self.peers
+            .store(tag_with_epoch(epoch, encode_peer_sum(first.peers)), Release);
+        self.published
+            .store(tag_with_epoch(epoch, first.published_hits), Release);
+        self.allowance.store(
+            tag_with_epoch(epoch, first.allowance.min(LOCAL_COUNT_MAX)),
+            Release,
+        );
         self.state.store(SlotState::new(first.own, epoch).0, SeqCst);
     }
 
@@ -434,10 +443,10 @@ impl Slot {
     pub(crate) fn commit(&self, hits: Hits) -> Counts {
         let (pending, hits) = (reservation(hits), u64::from(hits.get()));
         // One addition moves the hits from `pending` to `own`, so every reader sees them exactly once.
-        let before = SlotState(
-            self.state
-                .fetch_add((hits << LOCAL_COUNT_SHIFT) - (pending << RESERVED_HITS_SHIFT), SeqCst),
-        );
+        let before = SlotState(self.state.fetch_add(
+            (hits << LOCAL_COUNT_SHIFT) - (pending << RESERVED_HITS_SHIFT),
+            SeqCst,
+        ));
         let mut counts = self.counts(before);
         counts.own += hits;
         counts
@@ -446,7 +455,8 @@ impl Slot {
     /// Releases the reservation of `hits`.
     #[inline]
     pub(crate) fn release(&self, hits: Hits) {
-        self.state.fetch_sub(reservation(hits) << RESERVED_HITS_SHIFT, SeqCst);
+        self.state
+            .fetch_sub(reservation(hits) << RESERVED_HITS_SHIFT, SeqCst);
     }
 
     /// Takes up to `want` remaining tokens from the row of `epoch` for a grant, and returns their number; `None` if the row is
@@ -489,7 +499,9 @@ impl Slot {
     fn update_local_count(&self, epoch: u32, change: impl Fn(u64) -> u64) {
         let mut state = self.state();
         while state.is_live() && self.epoch() == epoch {
-            let more = change(state.own()).min(LOCAL_COUNT_MAX).saturating_sub(state.own());
+            let more = change(state.own())
+                .min(LOCAL_COUNT_MAX)
+                .saturating_sub(state.own());
             let next = state.0 + (more << LOCAL_COUNT_SHIFT);
             match self.state.compare_exchange_weak(state.0, next, SeqCst, Acquire) {
                 Ok(_) => return,
@@ -531,7 +543,11 @@ impl Slot {
 
     /// Raises the peers' sum of the row of `epoch` to `sum`.
     pub(crate) fn raise_peer_hits(&self, epoch: u32, sum: u64) {
-        raise_tagged(&self.peers, epoch, encode_peer_sum(i64::try_from(sum).unwrap_or(i64::MAX)));
+        raise_tagged(
+            &self.peers,
+            epoch,
+            encode_peer_sum(i64::try_from(sum).unwrap_or(i64::MAX)),
+        );
     }
 
     /// Adds `hits` to the peers' sum of the row of `epoch`.

@@ -36,7 +36,11 @@ impl SlotArray {
         let extra_share = (u64::from(slots - base) << 16).div_ceil(u64::from(slots));
         Self {
             slots: Slab::in_huge_pages(slots as usize),
-            slots_in_use: AtomicU32::new(if base <= SLOTS_IN_USE_MIN { slots } else { SLOTS_IN_USE_MIN }),
+            slots_in_use: AtomicU32::new(if base <= SLOTS_IN_USE_MIN {
+                slots
+            } else {
+                SLOTS_IN_USE_MIN
+            }),
             power_of_two_len: base,
             extra_slots_fraction: u16::try_from(extra_share).expect("less than half of 2^16"),
         }
@@ -118,7 +122,11 @@ impl SlotArray {
         let range = self.slots_in_use.load(Relaxed);
         let all = self.slots.len() as u32;
         if live >= range / 2 && range < all {
-            let wider = if range < self.power_of_two_len { range * 2 } else { all };
+            let wider = if range < self.power_of_two_len {
+                range * 2
+            } else {
+                all
+            };
             self.slots_in_use.fetch_max(wider, SeqCst);
         }
     }

@@ -41,7 +41,10 @@ fn series_colour(index: usize) -> RGBColor {
 
 /// Returns the CSS colour of the node or mode at `index`.
 pub(crate) fn css_colour(index: usize) -> String {
-    let (hue, shade) = (index % HUE_COUNT, SHADE_PERCENTS[index / HUE_COUNT % SHADE_PERCENTS.len()]);
+    let (hue, shade) = (
+        index % HUE_COUNT,
+        SHADE_PERCENTS[index / HUE_COUNT % SHADE_PERCENTS.len()],
+    );
     match shade {
         // Browsers from before 2023 do not mix colours.
         100 => format!("var(--series-{hue})"),
@@ -60,7 +63,8 @@ pub(crate) fn css() -> String {
         (BACKGROUND, "paper"),
     ];
     let named = named.map(|(colour, name)| (colour, format!("var(--{name})")));
-    let numbered = (0..HUE_COUNT * SHADE_PERCENTS.len()).map(|index| (series_colour(index), css_colour(index)));
+    let numbered =
+        (0..HUE_COUNT * SHADE_PERCENTS.len()).map(|index| (series_colour(index), css_colour(index)));
     let mut css = String::new();
     for (RGBColor(red, green, blue), value) in named.into_iter().chain(numbered) {
         for property in ["fill", "stroke"] {

@@ -74,7 +74,8 @@ impl<'i> PathClaim<'i> {
 
     /// Whether both may match a request for which `self` is not clearly more specific than `other`.
     fn overlaps(&self, other: &Self) -> bool {
-        other.prefix.starts_with(&self.prefix) || (other.is_partial_prefix && self.prefix.starts_with(&other.prefix))
+        other.prefix.starts_with(&self.prefix)
+            || (other.is_partial_prefix && self.prefix.starts_with(&other.prefix))
     }
 
     /// Returns the tier of the longest `protected` path that is a prefix of this one, or the tier just below a protected path
@@ -102,7 +103,15 @@ impl<'i> PathClaim<'i> {
 /// Sets the tiers of `routes` on the hosts that need them, and adds a note to each path that yields to a protected one.
 pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy) {
     let mut by_host = BTreeMap::<(&Hostname, &str), Vec<_>>::new();
-    for (index, RouteDraft { path_claim: claim, route, .. }) in routes.iter().enumerate() {
+    for (
+        index,
+        RouteDraft {
+            path_claim: claim,
+            route,
+            ..
+        },
+    ) in routes.iter().enumerate()
+    {
         for host in &route.hostnames {
             let claims = by_host
                 .entry((host, tenancy.tenant(host, &route.name.namespace)))

@@ -25,7 +25,8 @@ use crate::report::{Diagnostics, Warnings};
 use crate::resources::{Hostname, Kind, Name, Objects};
 use crate::route_model::{Filters, Match, Route};
 
-const SHARED_HOST_REMEDY: &str = "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";
+const SHARED_HOST_REMEDY: &str =
+    "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";
 
 /// One match of a route on one host.
 struct HostMatch<'d> {
@@ -40,7 +41,7 @@ struct HostMatch<'d> {
     is_rate_limited: bool,
     /// Whether this is the exact path of an HTTP-01 challenge, without a plugin that could undo the [`sandbox`].
     is_acme_solver: bool,
-    /// The precedence layer of the route's namespace. A higher layer wins.
+    /// The precedence of the route's namespace on this host. A higher rank wins.
     namespace_rank: isize,
 }
 
@@ -103,7 +104,9 @@ pub(crate) fn restrict_newer_paths(
             "Ingress `{newer}` gets the requests for {requests}, which the older Ingress `{older}` of another namespace matches too; \
              set `kubernetes.exclusive_hosts` to forbid this, or add the host to `kubernetes.shared_hosts`"
         );
-        let names = [newer, older].into_iter().filter(|_| !tenancy.has_exclusive_hosts);
+        let names = [newer, older]
+            .into_iter()
+            .filter(|_| !tenancy.has_exclusive_hosts);
         advice.extend(names.map(|name| ((Kind::Ingress, name.clone()), message.clone())));
     };
     for (host, newer, older) in hosts_below_wildcards(&hosts, drafts) {
@@ -157,8 +160,8 @@ pub(crate) fn restrict_newer_paths(
     advice
 }
 
-/// Returns each host whose oldest Ingress is newer than that of the nearest wildcard above it, in another namespace, with both
-/// Ingresses. `hosts` has indexes into `drafts`, by host and tenant.
+/// Finds the hosts that fall under an older wildcard host of another namespace. Returns each with its oldest Ingress and that
+/// of the nearest wildcard. `hosts` has indexes into `drafts`, by host and tenant.
 fn hosts_below_wildcards<'h, 'i, 'o>(
     hosts: &BTreeMap<&'h Hostname, BTreeMap<&str, Vec<usize>>>,
     drafts: &[RouteDraft<'i, 'o>],
@@ -187,7 +190,8 @@ impl<'d> SharedHost<'d> {
         drafts: &'d [RouteDraft<'d, 'd>],
         limits: &LimitPolicies<'_>,
     ) -> Vec<(usize, RouteChange)> {
-        tenants.sort_by_cached_key(|indexes| indexes.iter().map(|index| drafts[*index].ingress.age_rank).min());
+        tenants
+            .sort_by_cached_key(|indexes| indexes.iter().map(|index| drafts[*index].ingress.age_rank).min());
         let (mut changes, mut ranks) = (Vec::new(), Vec::new());
         let current_tier = |index: usize| drafts[index].route.host_ranks.get(self.name).copied();
         let is_not_found = |index: &usize| drafts[*index].source == RouteSource::NotFound;
@@ -235,7 +239,10 @@ impl<'d> SharedHost<'d> {
             ranks.extend(claiming.into_iter().map(ranked));
             for entry in entries.into_iter().chain(challenges) {
                 let matches = self.older_matches.entry(entry.paths.prefix.clone());
-                matches.or_default().push(HostMatch { namespace_rank: layer, ..entry });
+                matches.or_default().push(HostMatch {
+                    namespace_rank: layer,
+                    ..entry
+                });
             }
         }
         if self.rank_range != (0, 0) {
@@ -290,7 +297,7 @@ impl<'d> SharedHost<'d> {
         candidates.filter(|older| older.paths.overlaps(&newer.paths))
     }
 
-    /// Whether `newer` is an ACME challenge that may precede all older matches, regardless of its namespace's layer.
+    /// Whether `newer` is an ACME challenge that may precede all older matches, regardless of its namespace's rank.
     fn is_allowed_challenge(&self, newer: &HostMatch<'d>) -> bool {
         let mut overlapping = self.overlapping(newer);
         newer.is_acme_solver && overlapping.all(|older| self.may_precede(newer, older))
@@ -312,7 +319,7 @@ impl<'d> SharedHost<'d> {
         ))
     }
 
-    /// Returns the layer for the `entries` of one namespace: 0, which keeps the router's order, if that is safe.
+    /// Returns the rank for the `entries` of one namespace. Prefers 0, which keeps the router's order, if that is safe.
     fn namespace_rank(
         &self,
         entries: &[HostMatch<'d>],
@@ -329,7 +336,9 @@ impl<'d> SharedHost<'d> {
                     continue;
                 }
                 has_conflict = true;
-                if older.namespace_rank < 0 || (older.namespace_rank == 0 && (has_tiers || newer.may_outrank(older))) {
+                if older.namespace_rank < 0
+                    || (older.namespace_rank == 0 && (has_tiers || newer.may_outrank(older)))
+                {
                     yielding.entry(newer.route_index).or_insert((newer, older));
                 }
             }
@@ -349,15 +358,16 @@ impl<'d> SharedHost<'d> {
         self.rank_range.0 - 1
     }
 
-    /// Returns the routes with these `entries` that, in `layer`, take requests from an older namespace, unless it delegates
-    /// authentication to them.
+    /// Returns the routes in `entries` that take requests from an older namespace when given the rank `layer`. Skips routes to
+    /// which that namespace delegates authentication.
     fn shadowing_routes(&self, entries: &[HostMatch<'d>], layer: isize) -> BTreeMap<usize, RouteChange> {
         let mut taken = BTreeMap::new();
         for newer in entries {
             let loses = |older: &&HostMatch<'d>| {
                 let is_fallback = older.source == RouteSource::DefaultBackend && !older.is_restricted();
-                let is_first =
-                    is_fallback || layer > older.namespace_rank || (layer == older.namespace_rank && newer.may_outrank(older));
+                let is_first = is_fallback
+                    || layer > older.namespace_rank
+                    || (layer == older.namespace_rank && newer.may_outrank(older));
                 is_first && self.may_precede(newer, older) && !self.delegates_auth(older, newer)
             };
             let candidates = self.overlapping(newer).filter(loses);
@@ -451,7 +461,11 @@ fn sandbox(route: &mut Route<'_>) {
     let response = json!({"set": {"Content-Security-Policy": "sandbox"}, "remove": ["Set-Cookie"]});
     let response = Item::of_json(&origin, &response);
     for rule in &mut route.rules {
-        let Filters { forward_settings: forward, common_settings: common, .. } = &mut rule.action.filters;
+        let Filters {
+            forward_settings: forward,
+            common_settings: common,
+            ..
+        } = &mut rule.action.filters;
         forward.retain(|(key, _)| !matches!(*key, "request_headers" | "session_cookie"));
         forward.push(("request_headers", request.clone()));
         common.retain(|(key, _)| *key != "response_headers");

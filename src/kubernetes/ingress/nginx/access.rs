@@ -84,7 +84,8 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
         ));
     }
     let Some(mut service) = AuthService::parse(url, annotations.origin) else {
-        return options.fail_closed("`auth-url` must be an HTTP URL whose only variable is `$host`, as its host");
+        return options
+            .fail_closed("`auth-url` must be an HTTP URL whose only variable is `$host`, as its host");
     };
     if let Some(method) = get("auth-method") {
         service.settings.set("method", method);

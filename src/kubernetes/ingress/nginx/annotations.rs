@@ -40,7 +40,8 @@ impl<'a> Annotations<'a> {
 
     /// Returns the value of the annotation `name`, or else the controller's default.
     pub(super) fn get(&self, name: &str) -> Option<&'a str> {
-        self.explicit(name).or_else(|| self.defaults?.annotation_default(name))
+        self.explicit(name)
+            .or_else(|| self.defaults?.annotation_default(name))
     }
 
     pub(super) fn explicit(&self, name: &str) -> Option<&'a str> {

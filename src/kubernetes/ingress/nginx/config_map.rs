@@ -70,14 +70,14 @@ const TOO_LARGE_MARKER: &str = "too large";
 /// The settings that all Ingresses of ingress-nginx share.
 pub(crate) struct Defaults {
     data: BTreeMap<String, String>,
-    /// The reason why all Ingresses of ingress-nginx are closed, if they are.
+    /// The reason why all Ingresses of ingress-nginx must reject every request, if there is one.
     closed_reason: Option<String>,
     /// Whether the key `whitelist-source-range` is present but has no address.
     pub(crate) has_empty_allowlist: bool,
 }
 
-/// Returns the settings to retain in case the standard ConfigMap is deleted, as JSON: the current ones, or else the last known.
-/// A new pod reads the last known from the Service of the Ingresses.
+/// Returns the current ingress-nginx settings as JSON, or else the last known ones, as a backup in case the standard ConfigMap
+/// is deleted. A new pod reads the backup from the Service of the Ingresses.
 pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<String> {
     if options.nginx_config_map != NginxConfigMap::Standard || !options.take_over.contains("nginx") {
         return None;
@@ -89,7 +89,12 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
             service.annotations.remove(NGINX_SETTINGS_ANNOTATION)
         });
     };
-    let effective = [INHERITED_KEYS, SUPPORTED_KEYS, UNSUPPORTED_ACCESS_KEYS, SNIPPET_KEYS];
+    let effective = [
+        INHERITED_KEYS,
+        SUPPORTED_KEYS,
+        UNSUPPORTED_ACCESS_KEYS,
+        SNIPPET_KEYS,
+    ];
     data.retain(|key, _| effective.iter().any(|keys| keys.contains(&key.as_str())));
     let text = serde_json::to_string(&data).ok();
     let text = text.filter(|text| text.len() <= BACKUP_BYTES_MAX);
@@ -157,9 +162,14 @@ impl Defaults {
                     "`{key}` is ignored; configure `proxy.trusted_proxies`, or allowlists and limits see the load balancer's address"
                 );
                 diagnostics.warn((Kind::ConfigMap, name.clone()), message);
-            } else if ![INHERITED_KEYS, SUPPORTED_KEYS, UNSUPPORTED_ACCESS_KEYS, CLIENT_IP_KEYS]
-                .iter()
-                .any(|known| known.contains(&key))
+            } else if ![
+                INHERITED_KEYS,
+                SUPPORTED_KEYS,
+                UNSUPPORTED_ACCESS_KEYS,
+                CLIENT_IP_KEYS,
+            ]
+            .iter()
+            .any(|known| known.contains(&key))
             {
                 ignored.push(format!("`{key}`"));
             }

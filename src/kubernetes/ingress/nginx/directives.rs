@@ -102,7 +102,9 @@ fn is_harmless_directive(words: &[String]) -> bool {
         }
         // This variable selects the backend.
         ("set", [variable, ..]) => variable != "$proxy_upstream_name",
-        _ => HARMLESS_DIRECTIVES.iter().any(|known| matches_wildcard(known, name)),
+        _ => HARMLESS_DIRECTIVES
+            .iter()
+            .any(|known| matches_wildcard(known, name)),
     }
 }
 

@@ -40,8 +40,8 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
 /// password.
 fn users(annotations: &Annotations<'_>, options: &mut IngressOptions) -> Result<Vec<String>, String> {
     let written = annotations.explicit("auth-secret");
-    let name =
-        annotations.secret_name(written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?)?;
+    let name = annotations
+        .secret_name(written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?)?;
     options.htpasswd_secret = Some(name.clone());
     if annotations.objects.is_assumed_valid(Kind::Secret, &name) {
         return Ok(vec![PLACEHOLDER_USER.to_owned()]);

@@ -8,8 +8,8 @@ use crate::ingress::settings::IngressOptions;
 /// Directives that only concern nginx's own version header and error log.
 const NO_OP_DIRECTIVES: [&str; 2] = ["log_not_found", "server_tokens"];
 
-/// Applies the snippet in `annotation` and returns true, if it only changes headers, or if it has supported rewrites and locations
-/// and is otherwise harmless.
+/// Applies the snippet in `annotation` if it is supported, and returns whether it was. A supported snippet only changes
+/// headers, or consists of supported rewrites, locations and harmless directives.
 pub(crate) fn apply(
     snippet: &str,
     scope: AccessScope,

@@ -29,7 +29,7 @@ pub(crate) enum Handling {
     /// An unsupported access control: requests get 503.
     FailClosed(AccessScope),
     /// An nginx snippet. It is applied if it only changes headers, rewrites paths or responds; ignored with an Event if it
-    /// cannot restrict access; and otherwise handled like `Closes`.
+    /// cannot restrict access; and otherwise handled like `FailClosed`.
     Snippet(AccessScope),
 }
 

@@ -129,8 +129,8 @@ impl Annotations<'_> {
         }
     }
 
-    /// Closes the Ingress if an access annotation is empty, and reports empty limits. An unset Helm value yields an empty
-    /// annotation, which must not open the Ingress unnoticed.
+    /// Makes the Ingress reject all requests if an access annotation is empty, and reports empty limits. An unset Helm value
+    /// yields an empty annotation, which must not remove the protection unnoticed.
     fn check_empty_values(&self, is_empty: impl Fn(&str) -> bool, options: &mut IngressOptions) {
         let [allowlist, whitelist] = ["allowlist-source-range", "whitelist-source-range"];
         let has_list = self.explicit(allowlist).or(self.get(whitelist)).is_some();
@@ -146,8 +146,8 @@ impl Annotations<'_> {
                 "`{whitelist}` in the ConfigMap has no address; to admit all clients, remove it"
             ));
         }
-        let has_global_auth =
-            self.flag("enable-global-auth") != Some(false) && self.global_setting("global-auth-url").is_some();
+        let has_global_auth = self.flag("enable-global-auth") != Some(false)
+            && self.global_setting("global-auth-url").is_some();
         // ingress-nginx denies all clients for an empty denylist. It ignores the other three, but does not document that.
         for (name, is_harmless) in [
             ("denylist-source-range", false),

@@ -3,7 +3,7 @@
 use weir_config::document::Item;
 use weir_config::required_prefix;
 
-use super::encoding::{literal_percent_matches, matches, encoding_reject_rule};
+use super::encoding::{encoding_reject_rule, literal_percent_matches, matches};
 use super::paths::PathEntry;
 use super::rewrites::target_redirect;
 use crate::backend::{Resolver, Upstream, nginx_port, service_port};
@@ -126,7 +126,10 @@ impl<'o> Ingress<'o> {
             (None, None) => {
                 // nginx checks the address and the body size first.
                 let mut action = Action::error(404);
-                action.filters.common_settings.clone_from(&options.common_settings);
+                action
+                    .filters
+                    .common_settings
+                    .clone_from(&options.common_settings);
                 action
             }
             (None, Some(backend)) => {
@@ -134,7 +137,10 @@ impl<'o> Ingress<'o> {
                 let upstream = self.upstream(entry, backend, backends);
                 let upstream = upstream.map_err(|problem| *unresolved = Some(problem)).ok();
                 action.backends.push(Backend::new(upstream));
-                action.filters.common_settings.clone_from(&options.common_settings);
+                action
+                    .filters
+                    .common_settings
+                    .clone_from(&options.common_settings);
                 action.filters.forward_settings = self.forwarding_settings(entry, matched, variables);
                 if let Some(auth) = &options.auth
                     && !self.is_acme_challenge(entry, matched)

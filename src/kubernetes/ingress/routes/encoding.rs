@@ -108,7 +108,10 @@ fn path_encodings(path: &Path) -> Vec<Path> {
 fn all_encodings(text: &str) -> Vec<String> {
     let mut all = vec![text.to_owned()];
     // From the end, so that the earlier positions stay valid.
-    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| has_two_encodings(*byte));
+    let ambiguous = text
+        .bytes()
+        .enumerate()
+        .filter(|(_, byte)| has_two_encodings(*byte));
     for (at, byte) in ambiguous.rev() {
         let encode = |one: &String| format!("{}%{byte:02X}{}", &one[..at], &one[at + 1..]);
         all.extend(all.iter().map(encode).collect::<Vec<_>>());
@@ -121,7 +124,10 @@ pub(crate) fn encoding_reject_rule(label: &str, path: &Path) -> Option<Rule> {
     let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text)) = path else {
         return None;
     };
-    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| has_two_encodings(*byte));
+    let ambiguous = text
+        .bytes()
+        .enumerate()
+        .filter(|(_, byte)| has_two_encodings(*byte));
     let mut later = ambiguous.skip(AMBIGUOUS_BYTES_MAX);
     // These prefixes are longer than any enumerated encoding of a parent path, and so take precedence over it.
     let (end, _) = later.next()?;
@@ -343,11 +349,11 @@ mod tests {
             let original = Pattern::try_new(&pattern).unwrap();
             let converted = Pattern::try_new(&for_normalized_paths(&pattern, source)).unwrap();
             for path in paths {
-                let spell = |byte: u8| match can_be_encoded(byte) && (!has_two_encodings(byte) || random.random())
-                {
-                    true => format!("%{byte:02X}"),
-                    false => char::from(byte).to_string(),
-                };
+                let spell =
+                    |byte: u8| match can_be_encoded(byte) && (!has_two_encodings(byte) || random.random()) {
+                        true => format!("%{byte:02X}"),
+                        false => char::from(byte).to_string(),
+                    };
                 let spelling: String = path.bytes().map(spell).collect();
                 let expected = original.matches(path.as_bytes());
                 let actual = converted.matches(spelling.as_bytes());

@@ -115,7 +115,7 @@ impl Ingress<'_> {
     }
 }
 
-/// Rewrites syntax that is literal in PCRE but an operator in Rust's `regex_match`: `&&` and `~~` in a class, `\<` and `\>`.
+/// Rewrites syntax that is literal in PCRE but an operator in Rust's `regex` crate: `&&` and `~~` in a class, `\<` and `\>`.
 pub(crate) fn escape_pcre_literals(pattern: &str) -> String {
     let mut text = String::new();
     let mut characters = pattern.chars().peekable();

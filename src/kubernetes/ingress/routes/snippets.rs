@@ -46,7 +46,8 @@ impl<'o> Ingress<'o> {
                 let mut route = self.empty_route(hostnames.clone(), parent);
                 let own = paths.iter().filter(|other| other.host_name == entry.host_name);
                 let own: Vec<_> = own.collect();
-                let is_reached = |one: &&PathEntry<'_>| may_match_prefixes(one, &literal_prefixes(&rewrite.pattern));
+                let is_reached =
+                    |one: &&PathEntry<'_>| may_match_prefixes(one, &literal_prefixes(&rewrite.pattern));
                 if rewrite.is_host_wide || own.iter().any(is_reached) {
                     let label = format!("{number}-rewrite-{index}");
                     self.add_snippet_rewrite(&mut route, (label, index), &own, backends);

@@ -10,7 +10,7 @@ use super::session_cookie::SessionCookie;
 use super::snippet_routes::SnippetRoutes;
 use crate::backend::{Upstream, UpstreamOptions};
 use crate::resources::spec::ingress::IngressPath;
-use crate::resources::{Hostname, CertificateLoader, Name, Problem};
+use crate::resources::{CertificateLoader, Hostname, Name, Problem};
 use crate::validation::{is_enforcing, restricts_addresses};
 
 /// The settings that the annotations of an Ingress add to its `spec`.
@@ -132,7 +132,9 @@ impl IngressOptions {
     /// Returns the `rewrite-target` that applies to `path`.
     pub(crate) fn rewrite_target_for(&self, path: &IngressPath) -> Option<&str> {
         let written = if path.path.is_empty() { "/" } else { &path.path };
-        self.nginx_rewrite_target.as_deref().filter(|target| *target != written)
+        self.nginx_rewrite_target
+            .as_deref()
+            .filter(|target| *target != written)
     }
 
     /// Adds the protocol and the connection settings to an upstream, for requests to `host`.

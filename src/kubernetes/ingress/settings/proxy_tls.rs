@@ -2,7 +2,7 @@
 
 use super::headers::{Variables, expand_variables};
 use crate::backend::{BackendTls, Upstream};
-use crate::resources::{Hostname, CertificateLoader, Name, Problem, unsupported};
+use crate::resources::{CertificateLoader, Hostname, Name, Problem, unsupported};
 
 /// The `proxy-ssl-*` annotations.
 #[derive(Default)]

@@ -258,7 +258,10 @@ fn a_gateway_can_require_client_certificates() {
             .conditions("Gateway a")
             .contains("https: Accepted=NoValidCACertificate Programmed=Invalid")
     );
-    assert_eq!(cluster.config_document["listen"].as_array().map(Vec::len), Some(3));
+    assert_eq!(
+        cluster.config_document["listen"].as_array().map(Vec::len),
+        Some(3)
+    );
     cluster.put(&map.to_string());
     cluster.reconcile();
     assert!(cluster.conditions("Gateway a").starts_with("Accepted Programmed"));

@@ -45,7 +45,10 @@ fn a_set_is_served_only_if_the_gateway_allows_its_namespace() {
     ] {
         let cluster = Cluster::new(&(gateway(allowed) + &listener_set("app", "a", 2026, HTTP_LISTENER)));
         let expected = if is_served {
-            (format!("Accepted Programmed; http: {HEALTHY_CONDITIONS} 1"), "app_one_8080")
+            (
+                format!("Accepted Programmed; http: {HEALTHY_CONDITIONS} 1"),
+                "app_one_8080",
+            )
         } else {
             ("Accepted=NotAllowed Programmed=NotAllowed".to_owned(), "404")
         };
@@ -97,7 +100,8 @@ fn a_set_needs_its_own_grant_for_a_certificate_in_another_namespace() {
     spec: {{from: [{{group: gateway.networking.k8s.io, kind: {kind}, namespace: infra}}], to: [{{kind: Secret}}]}}}}"
         );
         let listener = "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert, namespace: web}]}";
-        let cluster = Cluster::new(&(gateway_allowing_all() + &listener_set("infra", "a", 2026, listener) + &grant));
+        let cluster =
+            Cluster::new(&(gateway_allowing_all() + &listener_set("infra", "a", 2026, listener) + &grant));
         assert_eq!(
             cluster.send("infra_g_443", "a.test/") == "infra_one_8080",
             is_served
@@ -117,7 +121,13 @@ fn limits_of_the_gateway_apply_to_its_sets_unless_they_name_a_section() {
 - {{kind: LimitPolicy, name: p,
     spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: g{section}}}], rules: [{{windows: 5/minute}}]}}}}"
         );
-        let cluster = Cluster::new(&(gateway_allowing_all() + &listener_set("app", "a", 2026, HTTP_LISTENER) + &policy));
-        assert_eq!(elements(&cluster.config_document["rules"]).len(), rules, "{section}");
+        let cluster = Cluster::new(
+            &(gateway_allowing_all() + &listener_set("app", "a", 2026, HTTP_LISTENER) + &policy),
+        );
+        assert_eq!(
+            elements(&cluster.config_document["rules"]).len(),
+            rules,
+            "{section}"
+        );
     }
 }

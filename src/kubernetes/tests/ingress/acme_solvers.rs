@@ -6,7 +6,7 @@ use rand::{Rng as _, SeedableRng as _};
 use serde_json::json;
 
 use super::nginx::{HTTP_LISTENER, cluster, config_map, ingress};
-use super::tenants::{ALLOWLIST, request_settings, in_namespace, random_ingress};
+use super::tenants::{ALLOWLIST, in_namespace, random_ingress, request_settings};
 use crate::tests::{Cluster, elements, text};
 
 const CHALLENGE_URL: &str = "a.test/.well-known/acme-challenge/NzRQOsG_xaaa-bbbb";
@@ -103,7 +103,10 @@ fn a_solver_below_a_protected_path_cannot_use_the_credentials_of_the_host() {
             solver(own, "nginx", "Exact"),
         ]);
         let route = cluster.route_for(HTTP_LISTENER, CHALLENGE_URL).unwrap();
-        assert!(text(&route["upstream"]).starts_with(SOLVER_UPSTREAM), "{protection}");
+        assert!(
+            text(&route["upstream"]).starts_with(SOLVER_UPSTREAM),
+            "{protection}"
+        );
         assert_eq!(
             elements(&route["request_headers"]["remove"]),
             ["Authorization", "Cookie"]
@@ -153,7 +156,10 @@ fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
             login,
             guest.clone(),
         ]);
-        for request in [CHALLENGE_URL.to_owned(), CHALLENGE_URL.replace("a.test", "id.test")] {
+        for request in [
+            CHALLENGE_URL.to_owned(),
+            CHALLENGE_URL.replace("a.test", "id.test"),
+        ] {
             assert_ne!(
                 cluster.send(HTTP_LISTENER, &request),
                 SOLVER_UPSTREAM,

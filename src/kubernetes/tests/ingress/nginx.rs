@@ -609,7 +609,8 @@ fn a_protected_path_is_not_open_under_another_spelling() {
         ingress("accent", guard, "a.test/café two", ""),
         ingress("sign", guard, "a.test/@me two", ""),
     ]);
-    let answers = ["a.test/caf%C3%A9", "a.test/@me", "a.test/%40me"].map(|url| cluster.send(HTTP_LISTENER, url));
+    let answers =
+        ["a.test/caf%C3%A9", "a.test/@me", "a.test/%40me"].map(|url| cluster.send(HTTP_LISTENER, url));
     assert_eq!(answers, ["infra_two_8080"; 3]);
 }
 
@@ -628,7 +629,11 @@ fn an_empty_allowlist_closes_the_path() {
             "infra_one_8080",
         ),
     ] {
-        assert_eq!(cluster(&objects).send(HTTP_LISTENER, "a.test/"), expected, "{objects:?}");
+        assert_eq!(
+            cluster(&objects).send(HTTP_LISTENER, "a.test/"),
+            expected,
+            "{objects:?}"
+        );
     }
 }
 

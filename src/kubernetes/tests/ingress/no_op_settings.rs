@@ -68,7 +68,10 @@ fn with_no_op_setting(random: &mut StdRng, name: &str, ingress: &str) -> String 
                 format!("group: networking.k8s.io, kind: Ingress, name: {name}"),
                 "kind: Service, name: one".to_owned(),
             ];
-            let (target, rules) = (targets.choose(random).unwrap(), NO_OP_RULES.choose(random).unwrap());
+            let (target, rules) = (
+                targets.choose(random).unwrap(),
+                NO_OP_RULES.choose(random).unwrap(),
+            );
             format!(
                 "{ingress}- {{kind: LimitPolicy, name: {name}, spec: {{targetRefs: [{{{target}}}], rules: [{rules}]}}}}\n"
             )

@@ -58,7 +58,12 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
             &["/caf%c3%a9%20x/%20"],
             &["/caf%C3%A9%20x/ab"],
         ),
-        (USE_REGEX, "/admin|/secret", &["/admin", "/a/secret"], &["/a/admin"]),
+        (
+            USE_REGEX,
+            "/admin|/secret",
+            &["/admin", "/a/secret"],
+            &["/a/admin"],
+        ),
         (
             "",
             "/a:b@c",
@@ -127,7 +132,12 @@ fn spellings_that_cannot_be_matched_are_rejected() {
         ("", "/100%".to_owned(), "/100%25".to_owned(), "503"),
         ("", "/a".repeat(900), "/a".repeat(900), "503"),
         (USE_REGEX, "/@me(?!x)".to_owned(), "/%40me".to_owned(), "503"),
-        (USE_REGEX, format!("/{long}{long}"), format!("/{long}{long}"), "503"),
+        (
+            USE_REGEX,
+            format!("/{long}{long}"),
+            format!("/{long}{long}"),
+            "503",
+        ),
     ] {
         let cluster = cluster(&[
             ingress("open", "", "a.test/ one", ""),
@@ -138,7 +148,11 @@ fn spellings_that_cannot_be_matched_are_rejected() {
                 "",
             ),
         ]);
-        assert_eq!(cluster.send(HTTP_LISTENER, &format!("a.test{request}")), status, "{path}");
+        assert_eq!(
+            cluster.send(HTTP_LISTENER, &format!("a.test{request}")),
+            status,
+            "{path}"
+        );
     }
 }
 
@@ -149,7 +163,11 @@ fn a_shorter_open_path_does_not_take_the_rejected_spellings() {
         ingress("guarded", ALLOWLIST, "a.test/@x/a:b:c:d two", ""),
     ]);
     for path in ["/%40x/a:b:c:d", "/%40x/a%3Ab%3Ac:d", "/@x/a:b:c%3Ad"] {
-        assert_eq!(cluster.send(HTTP_LISTENER, &format!("a.test{path}")), "400", "{path}");
+        assert_eq!(
+            cluster.send(HTTP_LISTENER, &format!("a.test{path}")),
+            "400",
+            "{path}"
+        );
     }
     assert!(is_protected(&cluster, "/@x/a:b:c:d"));
     assert!(!is_protected(&cluster, "/%40x/a:b:c/e"));
@@ -273,7 +291,12 @@ fn a_protected_path_does_not_outrank_more_specific_paths_or_hosts() {
         ingress("acme", "", "*.test/.well-known/acme-challenge/t one", ""),
         with_class(&ingress("guarded", ALLOWLIST, "*.test/admin two", ""), "weir"),
         with_class(
-            &ingress("hidden", &format!("{ALLOWLIST}, {USE_REGEX}"), "*.test/\\. two", ""),
+            &ingress(
+                "hidden",
+                &format!("{ALLOWLIST}, {USE_REGEX}"),
+                "*.test/\\. two",
+                "",
+            ),
             "weir",
         ),
         ingress("exact", "", "b.test/ three", ""),

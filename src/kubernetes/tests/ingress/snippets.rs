@@ -55,7 +55,12 @@ fn two_path_ingress(annotations: &str) -> String {
 #[test]
 fn the_server_snippet_of_nextcloud_is_applied() {
     for more in ["", "use-regex: 'true', ssl-redirect: 'false',"] {
-        let cluster = cluster(&[ingress("web", &format!("{more} {NEXTCLOUD_SNIPPET}"), "a.test/ one", TLS_SPEC)]);
+        let cluster = cluster(&[ingress(
+            "web",
+            &format!("{more} {NEXTCLOUD_SNIPPET}"),
+            "a.test/ one",
+            TLS_SPEC,
+        )]);
         assert_eq!(events(&cluster), "");
         for (path, expected) in [
             ("/login", "infra_one_8080"),

@@ -241,7 +241,9 @@ fn the_older_of_two_equal_paths_is_served_whatever_their_types() {
                         .each_ref()
                         .map(|one| one.replace("Name: nginx", &format!("Name: {class}"))),
                 );
-                let route = cluster.route_for(HTTP_LISTENER, &format!("a.test{path}")).unwrap();
+                let route = cluster
+                    .route_for(HTTP_LISTENER, &format!("a.test{path}"))
+                    .unwrap();
                 assert_eq!(route["name"], "ingress_infra_old_0-0", "{class} {pair:?}");
             }
         }
@@ -378,7 +380,8 @@ fn regular_expressions_of_several_namespaces_keep_their_own_requests() {
                 .replace("ImplementationSpecific", "Prefix"),
             newer_ingress,
         ]);
-        let answers = ["/api/x", "/api-v2/x"].map(|path| cluster.send(HTTP_LISTENER, &format!("a.test{path}")));
+        let answers =
+            ["/api/x", "/api-v2/x"].map(|path| cluster.send(HTTP_LISTENER, &format!("a.test{path}")));
         assert_eq!(
             answers,
             expected.map(|namespace| format!("{namespace}_one_8080")),
@@ -637,6 +640,9 @@ fn a_guest_may_take_the_requests_that_no_older_path_matches() {
             expected,
             "{more} {newer_ingress}"
         );
-        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/api scheme:https"), "infra_one_8080");
+        assert_eq!(
+            cluster.send(HTTP_LISTENER, "a.test/api scheme:https"),
+            "infra_one_8080"
+        );
     }
 }

@@ -206,7 +206,10 @@ fn ingress_nginx_annotations_keep_their_effect() {
     let (route, cluster) = of("limit-rps: '10', limit-whitelist: nobody", "/", "Prefix");
     assert_eq!(route["upstream"], "infra_one_8080");
     assert_eq!(
-        (elements(&cluster.config_document["rules"]).len(), events(&cluster).len()),
+        (
+            elements(&cluster.config_document["rules"]).len(),
+            events(&cluster).len()
+        ),
         (1, 2)
     );
 }

@@ -205,7 +205,9 @@ fn a_service_specifies_its_protocol_timeouts_and_retries() {
         ("protocol: https; client-cert: cert", "/tls/key", None),
     ] {
         let cluster = cluster("", service);
-        let found = cluster.config_document["upstreams"][0].pointer(pointer).expect(service);
+        let found = cluster.config_document["upstreams"][0]
+            .pointer(pointer)
+            .expect(service);
         assert!(
             expected.is_none_or(|expected| *found == expected),
             "{service}: {found}"

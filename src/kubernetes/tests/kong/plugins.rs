@@ -44,7 +44,10 @@ fn rules(cluster: &Cluster) -> Vec<String> {
             routes.join(" ")
         )
     };
-    elements(&cluster.config_document["rules"]).iter().map(rule).collect()
+    elements(&cluster.config_document["rules"])
+        .iter()
+        .map(rule)
+        .collect()
 }
 
 const LIMIT_PLUGINS: &str = "

@@ -50,7 +50,10 @@ fn rules(cluster: &Cluster) -> Vec<String> {
             .collect();
         format!("{}: {}", text(&rule["name"]), parts.join(" "))
     };
-    elements(&cluster.config_document["rules"]).iter().map(rule).collect()
+    elements(&cluster.config_document["rules"])
+        .iter()
+        .map(rule)
+        .collect()
 }
 
 #[test]
@@ -64,7 +67,8 @@ fn a_policy_limits_its_targets_and_reports_whether_it_is_enforced() {
         ("HTTPRoute", "cart", "pay", "2*pay"),
         ("Service", "one", "", "1*infra_one_8080"),
     ] {
-        let cluster = Cluster::new(&(SHOP_OBJECTS.to_owned() + &policy("p", &target(kind, name, section), limit)));
+        let cluster =
+            Cluster::new(&(SHOP_OBJECTS.to_owned() + &policy("p", &target(kind, name, section), limit)));
         assert_eq!(rules(&cluster), [format!("infra_p_a: {expected}")]);
         assert_eq!(
             cluster.conditions("LimitPolicy p"),

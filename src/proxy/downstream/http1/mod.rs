@@ -31,8 +31,8 @@ use crate::upstream::requests_connection_auth;
 use head::ResponseOptions;
 use shared_io::SharedIo;
 
-/// About the initial congestion window (RFC 6928). If more of a response is undelivered, it may stay in the kernel after the
-/// connection is closed, and a late byte from the client would cause it to be discarded.
+/// The approximate size of TCP's initial congestion window (RFC 6928). A larger undelivered response may stay in the kernel
+/// after the connection is closed, where a late byte from the client would cause it to be discarded.
 const INITIAL_WINDOW_BYTES: u64 = 16 * 1024;
 
 /// An HTTP/1 connection. Dropping it closes the connection, even if a request body is still being read.

@@ -7,7 +7,8 @@
 
 use super::open_streams::{ClientStreams, ClosedStream};
 
-/// The maximum number of control frames that useful traffic has not offset. The worker forgives some at each tick.
+/// The flood limit: the maximum number of control frames in excess of those that useful traffic allows. The count decreases at
+/// each tick.
 const CONTROL_FRAME_DEBT_MAX: u32 = 1000;
 /// The number of control frames that each request allows, as Envoy allows window updates per DATA frame.
 const CONTROL_FRAMES_PER_REQUEST: u32 = 10;
@@ -72,7 +73,7 @@ pub(crate) struct FrameMeter {
     opened_streams: u32,
     /// Control frames allowed by sent DATA frames.
     control_frame_credit: u32,
-    /// Received DATA bytes that have not allowed a control frame yet.
+    /// The received DATA bytes that have not yet been converted to credit for a control frame.
     uncredited_data_bytes: usize,
     /// The bytes of replies to control frames that have not been written yet.
     pending_reply_bytes: usize,

@@ -239,7 +239,8 @@ impl KeepAlive {
                 self.timer.set(sleep(PING_INTERVAL));
             }
             ready!(self.timer.as_mut().poll(cx));
-            let has_read = std::mem::replace(&mut self.reads_at_timer_start, io_state.reads()) != io_state.reads();
+            let has_read =
+                std::mem::replace(&mut self.reads_at_timer_start, io_state.reads()) != io_state.reads();
             // A ping would queue behind unread output, which has its own timeout.
             if has_read || io_state.is_write_blocked() {
                 self.timer.set(sleep(PING_INTERVAL));

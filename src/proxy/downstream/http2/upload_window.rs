@@ -6,8 +6,8 @@ use crate::connection::Connection;
 use crate::protocol::http2::RecvBodies;
 use crate::runtime::memory_budget::Pressure;
 
-/// Window beyond the data that already waits for upstreams, so stalled uploads do not block the others. It lets four
-/// streams run at full speed.
+/// The window size in excess of the data that is already buffered for upstreams, so that stalled uploads do not block the
+/// others. It lets four streams run at full speed.
 const HEADROOM_BYTES: u32 = 1 << 20;
 /// The largest window, so that a few connections cannot take the node's whole allowance. 32 stalled uploads fill it.
 const WINDOW_BYTES_MAX: u32 = 8 << 20;

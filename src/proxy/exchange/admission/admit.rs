@@ -17,7 +17,7 @@ use crate::local_reply::Rejection;
 use crate::rate_limit::charge::{Charges, RequestAttrs};
 use crate::route::policy::authentication;
 use crate::route::{Destination, DirectResponse, RouteOutcome, normalize_host};
-use crate::runtime::deferred::{Deferred, ready_now, ready_later};
+use crate::runtime::deferred::{Deferred, ready_later, ready_now};
 
 /// A future for the target of a request, or for the local reply that Weir sends instead.
 pub(crate) type AdmissionFuture<'r, 'c> = Deferred<'r, Result<ForwardTarget<'c>, LocalReply>>;
@@ -141,7 +141,8 @@ fn target<'c>(
             route: authed.routed.route,
             forwarding,
             path,
-            forwarded_prefix: forwarding.forwarded_prefix(authed.routed.path_match, authed.routed.path.normal()),
+            forwarded_prefix: forwarding
+                .forwarded_prefix(authed.routed.path_match, authed.routed.path.normal()),
             caller: authed.caller.clone(),
             body: None,
         }),

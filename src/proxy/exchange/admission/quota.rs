@@ -24,7 +24,7 @@ pub(crate) fn usage_json(
     quota::to_json(charges, authed.routed.context.shared().limiter(), wall_clock())
 }
 
-/// Returns the counter of `rule` on the first of its routes that the caller can use.
+/// Returns the caller's charge under `rule`, on the first route with that rule that the caller can access.
 fn find_charge(
     authed: &AuthenticatedRequest<'_, '_>,
     subject: &RequestAttrs<'_>,
@@ -71,7 +71,10 @@ fn find_charge(
         let mut charged = charges
             .iter()
             .filter_map(|charge| Some((*charge, shared.rules.get(charge.rule)?)));
-        if let Some((charge, _)) = charged.clone().find(|(_, one)| parent_rule_name(one) == rule.name) {
+        if let Some((charge, _)) = charged
+            .clone()
+            .find(|(_, one)| parent_rule_name(one) == rule.name)
+        {
             return Some(charge);
         }
         // The rule does not select the caller, unless another one of its `one_of` replaces it on this route.
@@ -94,7 +97,8 @@ fn authorize_route<'c>(
     // Another listener may be private, or trust other client certificates.
     let listener = shared.config().listen.get(context.listener_index)?.name.as_ref();
     let is_reachable = listeners.is_empty() || listener.is_some_and(|name| listeners.contains(name));
-    if !(is_reachable && route.admits_address(subject.client_ip) && route.admits_user_agent(subject.headers)) {
+    if !(is_reachable && route.admits_address(subject.client_ip) && route.admits_user_agent(subject.headers))
+    {
         return None;
     }
     let Some(authentication) = &route.authentication else {

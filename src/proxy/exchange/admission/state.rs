@@ -59,7 +59,7 @@ pub(crate) struct RateLimitState<'c> {
 /// Hits that are reserved until the response is known.
 struct Hold {
     reservation: Reservation,
-    /// Whether its windows are in the decision. Those of shadow rules are not.
+    /// Whether the rule is enforced, so that its windows are part of the decision. False for shadow rules.
     is_enforced: bool,
 }
 
@@ -265,7 +265,7 @@ impl<'c> RateLimitState<'c> {
         !self.holds.is_empty() || self.deferred_charges.is_some()
     }
 
-    /// Counts the charge of a shadow rule. Returns whether it created a row.
+    /// Counts the charge of a shadow rule. Returns whether that created this node's entry in a counter.
     fn count_shadow_charge(
         &mut self,
         context: &RequestContext<'c>,

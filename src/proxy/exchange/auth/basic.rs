@@ -33,7 +33,8 @@ const CLIENT_QUEUE_COUNT: usize = 64;
 /// The process-wide password verifier, which outlives reloads. Cache entries include the password hash, so a changed password
 /// takes effect immediately.
 static VERIFIER: LazyLock<Verifier> = LazyLock::new(|| Verifier {
-    cache_key: hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).expect("the system has randomness"),
+    cache_key: hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new())
+        .expect("the system has randomness"),
     password_cache: Mutex::default(),
     queue_hasher: RandomState::new(),
     client_queues: std::array::from_fn(|_| Queue::new(())),
@@ -100,7 +101,10 @@ impl Verifier {
         client: IpAddr,
     ) -> Result<bool, Rejection> {
         // A hash contains no colon.
-        let entry = hmac::sign(&self.cache_key, &[user.hash().as_bytes(), b":", &password].concat());
+        let entry = hmac::sign(
+            &self.cache_key,
+            &[user.hash().as_bytes(), b":", &password].concat(),
+        );
         let is_verified = || self.password_cache().contains(entry.as_ref());
         if is_verified() {
             return Ok(true);
@@ -114,7 +118,10 @@ impl Verifier {
             }
         };
         let busy = || Rejection::AuthUnavailable("too many passwords are being verified");
-        let Some(permit) = tokio::time::timeout(HASH_WAIT_MAX, permit).await.map_err(|_| busy())? else {
+        let Some(permit) = tokio::time::timeout(HASH_WAIT_MAX, permit)
+            .await
+            .map_err(|_| busy())?
+        else {
             return Ok(true);
         };
         let user = user.clone();

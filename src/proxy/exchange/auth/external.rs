@@ -41,7 +41,14 @@ pub(crate) async fn check(
     report: &mut RequestReport<'_>,
 ) -> Result<Request<InboundBody>, LocalReply> {
     let routed = &authed.routed;
-    let count = |outcome| routed.context.connection.worker().metrics_shard().external_auth(outcome);
+    let count = |outcome| {
+        routed
+            .context
+            .connection
+            .worker()
+            .metrics_shard()
+            .external_auth(outcome)
+    };
     let (status, response) = send(authed, *index, config).await.map_err(|_| {
         count(AccessOutcome::Failed);
         Rejection::AuthUnavailable("the authentication service is unavailable")
@@ -55,7 +62,9 @@ pub(crate) async fn check(
     if !status.is_success() {
         let Some(denial) = denial(status, &response, config, routed) else {
             count(AccessOutcome::Failed);
-            return Err(Rejection::AuthUnavailable("unexpected response from the authentication service").into());
+            return Err(
+                Rejection::AuthUnavailable("unexpected response from the authentication service").into(),
+            );
         };
         count(AccessOutcome::Denied);
         report.auth_headers = Some(Box::new(added));

@@ -105,7 +105,12 @@ impl<'c> LoginAttempt<'c> {
 
     /// Releases the reservations without counting anything.
     pub(crate) fn release(self, shared: &ProxyShared) {
-        for reservation in self.shadow_reservations.into_iter().flatten().chain([self.reservation]) {
+        for reservation in self
+            .shadow_reservations
+            .into_iter()
+            .flatten()
+            .chain([self.reservation])
+        {
             let action = shared.limiter().settle(reservation, &mut [], |_, _| 0);
             drop(shared.decider().announce(action));
         }

@@ -27,7 +27,7 @@ pub(crate) struct RequestContext<'c> {
     pub(crate) connection: &'c Rc<Connection>,
     /// The worker's configuration, which stays the same for the whole request.
     pub(crate) config: &'c WorkerConfig,
-    /// The index of the request's listener in the plan.
+    /// The index of the request's listener in the worker's configuration.
     pub(crate) listener_index: usize,
     pub(crate) request_id: HeaderValue,
     pub(crate) started_at: Instant,
@@ -47,7 +47,7 @@ pub(crate) struct RequestContext<'c> {
 }
 
 impl<'c> RequestContext<'c> {
-    /// Removes untrusted headers from `request`, and records its state. `plan` is the connection's current plan.
+    /// Removes untrusted headers from `request`, and records its state. `plan` is the connection's current configuration.
     pub(crate) fn new(
         connection: &'c Rc<Connection>,
         plan: &'c WorkerConfig,

@@ -54,7 +54,7 @@ pub(crate) enum ResponseSource {
 }
 
 impl ResponseBody {
-    /// Creates the body of a local reply. `local` may be empty.
+    /// Creates the body of a local reply. `text` may be empty.
     pub(crate) fn local(text: Bytes, in_flight: RequestGuard) -> Self {
         let source = ResponseSource::Local(Some(text).filter(|text| !text.is_empty()));
         Self::new(source, in_flight)
@@ -81,7 +81,7 @@ impl ResponseBody {
         }
     }
 
-    /// Attaches the access log `log_entry`, which counts the bytes sent and is completed when the body ends.
+    /// Attaches the access log `entry`, which counts the bytes sent and is completed when the body ends.
     pub(crate) fn set_log_entry(&mut self, mut entry: Box<AccessEntry>) {
         if self.source.is_end_stream() {
             entry.complete();
@@ -133,7 +133,9 @@ impl ResponseBody {
             data.map_or(&[], |data| data),
             exchange_end == Some(ExchangeEnd::Complete),
         );
-        exchange_end.into_iter().for_each(|exchange_end| meter.settle(exchange_end));
+        exchange_end
+            .into_iter()
+            .for_each(|exchange_end| meter.settle(exchange_end));
         match filtered {
             Some(bytes) if !bytes.is_empty() => *polled = Poll::Ready(Some(Ok(Frame::data(bytes)))),
             Some(_) if data.is_some() && exchange_end.is_some() => *polled = Poll::Ready(None),
@@ -203,7 +205,10 @@ impl Body for ResponseBody {
                 SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64))
             }
             ResponseSource::Upstream(..)
-                if self.meter.as_ref().is_some_and(|meter| meter.strips_usage_event()) =>
+                if self
+                    .meter
+                    .as_ref()
+                    .is_some_and(|meter| meter.strips_usage_event()) =>
             {
                 SizeHint::new()
             }

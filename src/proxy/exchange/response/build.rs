@@ -51,7 +51,13 @@ impl ClientResponse {
                 let is_llm = report.route().is_some_and(|route| route.llm.is_some());
                 let llm = is_llm.then(|| report.limits.llm_error(context.shared(), &rejection));
                 Self {
-                    response: render_rejection(&rejection, &context.reply_format, llm, &context.request_id, body),
+                    response: render_rejection(
+                        &rejection,
+                        &context.reply_format,
+                        llm,
+                        &context.request_id,
+                        body,
+                    ),
                     origin: ResponseOrigin::Rejection(rejection),
                     ready_at: Instant::now(),
                 }

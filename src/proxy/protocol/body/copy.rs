@@ -7,7 +7,8 @@ use tokio::sync::oneshot;
 
 /// The maximum number of buffered frames per body. Each frame has a memory overhead, so a body with more counts as too large.
 const FRAMES_MAX: usize = 1024;
-/// Smaller frames are copied, because each one would keep a whole read buffer allocated.
+/// The minimum size of a frame that is retained without copying. A smaller one is copied, because it would keep a whole read
+/// buffer allocated.
 const ZERO_COPY_BYTES_MIN: usize = 4 << 10;
 
 /// Appends `data` to the buffered `frames` of a body. Returns false if there are too many.

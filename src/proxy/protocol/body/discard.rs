@@ -12,7 +12,7 @@ use hyper::body::Body;
 use super::InboundBody;
 use super::upload::Uploads;
 use crate::protocol::headers::expect::has_expect_continue;
-use crate::runtime::deferred::{Deferred, ready_now, ready_later};
+use crate::runtime::deferred::{Deferred, ready_later, ready_now};
 
 /// The most bytes discarded to keep an HTTP/1 connection for the next request. Reading them costs less than a new
 /// connection.

@@ -69,8 +69,8 @@ pub(crate) struct Http2Body {
 }
 
 impl Http2Body {
-    /// A client that waits for 100 Continue gets it when the body is first read and none of it has arrived (RFC 9110
-    /// §10.1.1).
+    /// Creates a body. If the client expects `100 Continue`, it is sent on the first read unless data has already arrived (RFC
+    /// 9110 §10.1.1).
     pub(crate) fn new(frames: Option<RecvBody>, responder: &Arc<Responder>, expects_continue: bool) -> Self {
         Self {
             frames,

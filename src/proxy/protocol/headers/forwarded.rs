@@ -209,7 +209,7 @@ fn join_lines(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
     lines.join(&b", "[..])
 }
 
-/// Sets `name` to `address_text`. Valid lines stay valid when joined, so `fallback` is only a safeguard.
+/// Sets the header `name` to `value`. Valid lines stay valid when joined, so `fallback` is only a safeguard.
 fn insert(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, fallback: &HeaderValue) {
     let value = HeaderValue::from_maybe_shared(Bytes::from(value));
     headers.insert(name, value.unwrap_or_else(|_| fallback.clone()));

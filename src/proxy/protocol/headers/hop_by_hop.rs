@@ -35,7 +35,7 @@ const VIA_HTTP2: HeaderValue = HeaderValue::from_static("2 weir");
 /// The longest request ID accepted from a client. Longer ones would only bloat logs.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
-/// Removes the headers whose names match `is_discarded`. Scanning the few names present costs less than looking up every
+/// Removes the headers whose names match `is_unwanted`. Scanning the few names present costs less than looking up every
 /// candidate.
 pub(crate) fn remove_matching(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
     // Usually none matches.

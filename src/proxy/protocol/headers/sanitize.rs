@@ -30,7 +30,7 @@ const PROTECTED_HEADERS: [&str; 22] = [
     "x-weir-node",
 ];
 
-/// `Proxy`, which CGI turns into the variable HTTP_PROXY, and with it redirects what the server fetches
+/// The `Proxy` header. CGI turns it into the variable HTTP_PROXY, which redirects the server's outgoing requests
 /// (CVE-2016-5385, "httpoxy").
 const PROXY_HEADER: &str = "proxy";
 
@@ -49,7 +49,10 @@ pub(crate) fn drop_untrusted(headers: &mut HeaderMap) {
 pub(crate) fn drop_untrusted_trailers(trailers: &mut HeaderMap) {
     remove_matching(trailers, |name| {
         let is_forwarding = name.starts_with(FORWARDED_PREFIX);
-        is_forwarding || PROTECTED_HEADERS.contains(&name) || FORBIDDEN_TRAILERS.contains(&name) || is_protected_alias(name)
+        is_forwarding
+            || PROTECTED_HEADERS.contains(&name)
+            || FORBIDDEN_TRAILERS.contains(&name)
+            || is_protected_alias(name)
     });
 }
 

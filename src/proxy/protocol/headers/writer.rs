@@ -21,7 +21,7 @@ pub(crate) struct HeaderWriter<'f> {
     map: &'f mut HeaderMap,
     /// The serialized lines. If `None`, all headers go into the map.
     lines: Option<&'f mut HeaderLines>,
-    /// One bit for the length of each name in the map. It usually shows without a lookup that there is nothing to replace.
+    /// A bit set of the lengths of the names in the map. It usually proves that a name is absent without a lookup.
     name_length_mask: u64,
     never_index_unique: bool,
 }

@@ -100,7 +100,9 @@ impl ChunkScanner {
     pub(super) fn scan_part(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Result<(), Violation>) {
         let part = self.part();
         if part == ChunkPart::Data {
-            let taken = usize::try_from(self.chunk_size).unwrap_or(usize::MAX).min(bytes.len());
+            let taken = usize::try_from(self.chunk_size)
+                .unwrap_or(usize::MAX)
+                .min(bytes.len());
             self.chunk_size -= taken as u64;
             if self.chunk_size == 0 {
                 self.state = State::DataCr;
@@ -133,7 +135,9 @@ impl ChunkScanner {
             SizeLf | Data | DataCr | DataLf | Done => Err(Violation::Chunk),
             BeforeSemicolon | ExtensionStart | ExtensionName | AfterName | ValueStart | Value | Quoted
             | QuotedPair | AfterQuoted => self.scan_extension_byte(state, byte),
-            FieldStart | FieldName | FieldValue | FieldLf | EndLf => self.scan_trailer_byte(state, byte, limits),
+            FieldStart | FieldName | FieldValue | FieldLf | EndLf => {
+                self.scan_trailer_byte(state, byte, limits)
+            }
         }
     }
 
@@ -156,7 +160,10 @@ impl ChunkScanner {
             return Err(Violation::Chunk);
         }
         self.size_digits = 0;
-        self.total_bytes = self.total_bytes.checked_add(self.chunk_size).ok_or(Violation::Chunk)?;
+        self.total_bytes = self
+            .total_bytes
+            .checked_add(self.chunk_size)
+            .ok_or(Violation::Chunk)?;
         if self.total_bytes > limits.body_bytes_max {
             return Err(Violation::BodyTooLarge);
         }

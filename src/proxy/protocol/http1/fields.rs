@@ -52,7 +52,7 @@ pub(crate) struct FieldScanner {
     field_count: usize,
     length: Option<u64>,
     has_coding: bool,
-    /// The number of `chunked_count` codings seen. Only zero, one and more than one are distinguished.
+    /// The number of `chunked` codings seen. Only zero, one and more than one are distinguished.
     chunked_count: u8,
     ends_chunked: bool,
     has_other_coding: bool,

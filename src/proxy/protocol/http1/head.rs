@@ -43,7 +43,7 @@ pub(super) struct StartLine {
     pub(super) is_http10: bool,
     /// A response's status; 0 for a request.
     pub(super) status: u16,
-    /// The target is valid only after [`target::encoded`].
+    /// Whether the request target must be percent-encoded with [`target::encoded`] to be valid.
     pub(super) needs_encoding: bool,
 }
 
@@ -109,7 +109,7 @@ impl HeadScanner {
         Ok(head.map(|head| ParsedHead::new(head, unread, &self.spans)))
     }
 
-    /// Gives up the storage for the fields of the last head. No part of the next one may have been scanned.
+    /// Releases the storage for the header positions of the last head. Call it only before the next head begins.
     pub(crate) fn release(&mut self) {
         PLACES.set(std::mem::take(&mut self.spans));
     }

@@ -15,7 +15,7 @@ const EXTRA_HEADER_CAPACITY: usize = 6;
 /// The length of ` HTTP/1.1`, which follows the target in a request line.
 const VERSION_BYTES: usize = 9;
 
-/// Limits on the description of a rejected request; more is no help in a log.
+/// Limits on the parts of an invalid request that are copied for the log.
 const LOGGED_TARGET_BYTES_MAX: usize = 1024;
 const LOGGED_VALUE_BYTES_MAX: usize = 4096;
 const SALVAGED_HEADERS_MAX: usize = 100;

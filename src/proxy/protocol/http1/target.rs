@@ -123,7 +123,10 @@ fn check_absolute(target: &[u8]) -> Result<(), Violation> {
 fn check_path(target: &[u8]) -> Result<(), Violation> {
     let end = target.iter().position(|&b| b == b'?').unwrap_or(target.len());
     let (path, query) = target.split_at(end);
-    if all_in_class(path, ALLOWED_IN_PATH) && all_in_class(query, ALLOWED_IN_QUERY) && !has_overlong_utf8(path) {
+    if all_in_class(path, ALLOWED_IN_PATH)
+        && all_in_class(query, ALLOWED_IN_QUERY)
+        && !has_overlong_utf8(path)
+    {
         Ok(())
     } else {
         Err(Violation::Target)

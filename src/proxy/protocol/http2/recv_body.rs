@@ -111,7 +111,7 @@ impl RecvBodies {
         self.waiting_bytes.get()
     }
 
-    /// Reports the size of the connection window, if it cannot grow to make up for waiting bodies.
+    /// Records the size of the connection window if it cannot grow, so that bodies without a reader could fill it.
     pub(crate) fn set_window(&self, limited_to: Option<usize>) {
         let is_full = |window| self.queued_bytes() + COMPACTION_INTERVAL_BYTES >= window;
         self.is_window_full.set(limited_to.is_some_and(is_full));
@@ -158,7 +158,7 @@ impl RecvBody {
         polled
     }
 
-    /// Ready when the request, which is not admitted yet, must be rejected so that admitted ones can receive their bodies.
+    /// Returns `Ready` when this waiting request must be rejected to free the connection window for admitted requests.
     pub(crate) fn poll_evicted(&self, cx: &Context<'_>) -> Poll<()> {
         match &mut self.state.borrow_mut().phase {
             ReadPhase::Evicted => return Poll::Ready(()),

@@ -13,7 +13,7 @@ use futures_util::task::AtomicWaker;
 use h2::{Reason, SendStream};
 use hyper::body::{Body, Frame};
 
-/// Frames of at least this size are bounded well enough by h2's limit on buffered bytes.
+/// The size below which a frame counts as small. Larger frames are bounded by h2's limit on buffered bytes.
 const SMALL_FRAME_BYTES: usize = 1024;
 /// Maximum small frames of a stream that wait for the socket.
 const SMALL_FRAMES_MAX: usize = 32;

@@ -138,7 +138,8 @@ impl KeyExtractor {
         })
     }
 
-    /// A group, a certificate and a model are identified by their text, like the headers in which upstreams receive them.
+    /// Returns the value of one part of a key. Groups, certificates and models are identified by their text, as in the headers
+    /// that upstreams receive.
     fn find_part<'s>(
         &'s self,
         part: &'s KeyPart,
@@ -163,7 +164,9 @@ impl KeyExtractor {
             (Ok(identity), _) => Ok(identity),
             (Err(KeyError::Missing), MissingPolicy::Skip) => Err(OnMissingKey::Skip),
             (Err(_), MissingPolicy::Deny) => Err(OnMissingKey::Deny),
-            (Err(_), MissingPolicy::Ip | MissingPolicy::Skip) => Ok(self.ip_prefixes.identity(subject.client_ip)),
+            (Err(_), MissingPolicy::Ip | MissingPolicy::Skip) => {
+                Ok(self.ip_prefixes.identity(subject.client_ip))
+            }
         }
     }
 }

@@ -35,7 +35,8 @@ pub(crate) struct RuleIndex<'c> {
     global_selectors: Option<Arc<RuleSelectors>>,
     /// The headers that the global `exempt` and `deny` lists read.
     global_headers: Vec<HeaderName>,
-    /// Without any authentication, consumer headers pass through, for example from a gateway in front.
+    /// Whether Weir sets the consumer headers. Without any authentication they pass through, for example from a gateway in
+    /// front.
     sets_consumer_headers: bool,
     ip_prefixes: IpPrefixes,
     counter_names: &'c CounterNames,
@@ -104,7 +105,7 @@ impl<'c> RuleIndex<'c> {
         rule_set
     }
 
-    /// Returns the headers among those `read` by rules that Weir sets on `route` after authentication.
+    /// Returns the headers in `read` that Weir sets on `route` after authentication.
     fn identity_headers<'h>(
         &self,
         route: &RouteConfig,
@@ -130,7 +131,8 @@ impl<'c> RuleIndex<'c> {
     /// rate limit service.
     fn applicable_rules(&self, route: &str, upstream: Option<&str>) -> Vec<&IndexedRule> {
         let of_route = self.by_route.get(route);
-        let of_upstream = upstream.and_then(|name| self.by_upstream.get(self.counter_names.upstream_group(name)));
+        let of_upstream =
+            upstream.and_then(|name| self.by_upstream.get(self.counter_names.upstream_group(name)));
         let named = of_route.into_iter().chain(of_upstream).flatten();
         let mut indexes: Vec<_> = self.unscoped_rules.iter().chain(named).copied().collect();
         indexes.sort_unstable();
@@ -258,7 +260,9 @@ impl ChargePlan {
                 .get(&rule.name)
                 .is_some_and(|it| it.reports_usage || it.tracks_tier)
         };
-        let read = applicable_rules.iter().flat_map(|(_, rule, _)| rule_headers(rule));
+        let read = applicable_rules
+            .iter()
+            .flat_map(|(_, rule, _)| rule_headers(rule));
         let read = read.map(|(_, name)| name).chain(&rule_set.global_headers);
         Self {
             rules: rule_set.plan_rules(&applicable_rules, (&route.name, upstream), hasher),
@@ -278,7 +282,7 @@ impl ChargePlan {
         }
     }
 
-    /// The headers for which rules must see the result of authentication instead of the client's value.
+    /// Returns the headers whose values the rules must take from authentication, not from the client.
     #[inline]
     pub(crate) fn identity_headers(&self) -> &[HeaderName] {
         &self.identity_headers
@@ -406,8 +410,8 @@ impl ChargePlan {
         Ok(charges)
     }
 
-    /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `global` is the result
-    /// of the lists that apply to all rules.
+    /// Returns whether any denylist matches the request, including the lists of excluded rules. `global` is the result of the
+    /// lists that apply to all rules.
     pub(super) fn is_denylisted(&self, global_selectors: RuleMatch, subject: &RequestAttrs<'_>) -> bool {
         let denies =
             |planned: &PlannedRule| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;

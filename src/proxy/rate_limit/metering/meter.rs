@@ -126,8 +126,8 @@ impl Meter {
             .take_if(|_| self.is_compressed || !status.is_success());
     }
 
-    /// Scans a part of the response body. Settles before the client receives the last event, because its next request may follow at once.
-    /// Returns the bytes for the client if it [removes the usage](Self::strips_usage_event).
+    /// Scans a part of the response body. The cost is settled before the client receives the last event, because its next
+    /// request may follow at once. Returns the filtered bytes for the client if [`Self::strips_usage_event`] is true.
     pub(crate) fn scan(&mut self, bytes: &[u8], is_last: bool) -> Option<Bytes> {
         if self.is_settled() || self.is_compressed {
             return None;
@@ -149,7 +149,10 @@ impl Meter {
         }
         let (tokens, estimate) = self.tokens(ending);
         self.charged_tokens = Some(Box::new((tokens, estimate)));
-        let (parts, decider) = (self.scanner.observed().tokens_by_model(tokens), &self.metering.decider);
+        let (parts, decider) = (
+            self.scanner.observed().tokens_by_model(tokens),
+            &self.metering.decider,
+        );
         let mut urgency = SyncAction::No;
         for charge in &mut self.charges {
             let (Some(rule), Some(reservation)) =
@@ -157,7 +160,10 @@ impl Meter {
             else {
                 continue;
             };
-            let (cost, unpriced) = rule.token_cost.as_ref().map_or((0, None), |usage| usage.hits(&parts));
+            let (cost, unpriced) = rule
+                .token_cost
+                .as_ref()
+                .map_or((0, None), |usage| usage.hits(&parts));
             // An estimate is at least the hold.
             charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
             urgency = urgency.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));

@@ -44,7 +44,8 @@ pub(crate) struct RuleCostCounts {
     header_missing_at: AtomicU64,
     cost_headers_read: Count,
     price_fallbacks: Count,
-    /// A model without a price of its own, and the time of its last response. It stays while it is recent, so that the report is stable.
+    /// A model that has no configured price, and the time of its last response. It is not replaced while recent, so that the
+    /// report is stable.
     unpriced: Mutex<Option<(String, UnixMillis)>>,
 }
 

@@ -17,7 +17,8 @@ use weir_node::{Decider, Sharded};
 pub(crate) use meter::{ExchangeEnd, Meter};
 pub(crate) use metrics::{CostCounts, Estimate, RuleCostCounts};
 
-/// The rules with reported costs, sorted by rule index. A stream keeps only this part of its configuration generation.
+/// The rules whose costs come from responses, sorted by rule index. A long response retains only this, not the whole
+/// configuration.
 pub(crate) struct Metering {
     decider: Decider,
     rules: Vec<(usize, MeteredRule)>,
@@ -55,7 +56,8 @@ impl Metering {
 
     /// Returns whether the rule at `rule_index` has `hits.usage`.
     pub(crate) fn reads_usage(&self, rule_index: usize) -> bool {
-        self.rule(rule_index).is_some_and(|rule| rule.token_cost.is_some())
+        self.rule(rule_index)
+            .is_some_and(|rule| rule.token_cost.is_some())
     }
 
     /// Returns whether the hits of the rule at `rule_index` are millionths of a dollar.

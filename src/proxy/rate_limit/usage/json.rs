@@ -3,7 +3,7 @@
 //! It tracks only strings and nesting, and validates nothing: SDKs accept unpaired surrogates and `NaN`, so rejecting those would let a
 //! client avoid its charge through the model's output. Keys are compared as written, without decoding escapes.
 
-use super::observed::{ObservedUsage, BodyPosition, ShortText, UsageField};
+use super::observed::{BodyPosition, ObservedUsage, ShortText, UsageField};
 use super::string;
 
 /// An incremental JSON scanner, which keeps its state between the parts of a document.
@@ -262,7 +262,8 @@ impl JsonScanner {
 
     fn role_of_key(&self) -> ValueRole {
         use JsonScope::{
-            ContentBlock, Fallback, InputDetails, Iteration, Iterations, Message, Output, Response, Root, Usage,
+            ContentBlock, Fallback, InputDetails, Iteration, Iterations, Message, Output, Response, Root,
+            Usage,
         };
         match (self.scope(), self.token.bytes()) {
             (

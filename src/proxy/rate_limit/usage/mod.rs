@@ -22,7 +22,7 @@ mod tests;
 
 pub use filter::UsageFilter;
 use json::{DocumentSummary, JsonScanner};
-pub use observed::{ModelRun, ObservedUsage, BodyPosition, ShortText, UsageField};
+pub use observed::{BodyPosition, ModelRun, ObservedUsage, ShortText, UsageField};
 pub use request::{BodyEdit, LlmRequest, LlmRequestError};
 
 /// The start of a line with data (HTML standard, section 9.2.6).
@@ -91,7 +91,9 @@ impl UsageScanner {
                     _ => (Framing::FieldName(0), rest),
                 }
             }
-            (Framing::FieldName(0), _) if bytes.starts_with(SSE_DATA_PREFIX) => (Framing::Data, &bytes[SSE_DATA_PREFIX.len()..]),
+            (Framing::FieldName(0), _) if bytes.starts_with(SSE_DATA_PREFIX) => {
+                (Framing::Data, &bytes[SSE_DATA_PREFIX.len()..])
+            }
             (Framing::FieldName(matched), _) => match SSE_DATA_PREFIX.get(usize::from(matched)..) {
                 Some([last]) if *last == byte => (Framing::Data, rest),
                 Some([next, ..]) if *next == byte => (Framing::FieldName(matched + 1), rest),

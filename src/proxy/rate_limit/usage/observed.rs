@@ -14,7 +14,8 @@ const ITERATIONS_MAX: usize = 256;
 pub struct ObservedUsage {
     /// The counts, indexed by [`UsageField`].
     pub token_counts: [Option<u32>; 8],
-    /// Anthropic's `usage.iterations`. Only they include compactions, advisors and models that declined.
+    /// The entries of Anthropic's `usage.iterations`. No other field reports the tokens of compactions, advisors and models
+    /// that declined.
     pub iterations: Vec<ModelRun>,
     /// The model's name with its JSON escapes.
     pub model: ShortText,

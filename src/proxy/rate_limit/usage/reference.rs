@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::{
-    ModelRun, LlmRequest, LlmRequestError, ObservedUsage, BodyPosition, ShortText, UsageField, UsageFilter,
+    BodyPosition, LlmRequest, LlmRequestError, ModelRun, ObservedUsage, ShortText, UsageField, UsageFilter,
     UsageScanner,
 };
 
@@ -30,7 +30,8 @@ pub(crate) fn filter(body: &[u8], part_bytes: usize) -> Vec<u8> {
     passed
 }
 
-/// Asserts that the request scanner accepts the syntax of a valid `body`, reads what its tree has, and changes only `include_usage`.
+/// Asserts that the request scanner accepts the syntax of a valid `body`, finds the same values as `serde_json`, and changes
+/// only `include_usage`.
 pub(crate) fn assert_request_agreement(body: &[u8]) {
     let (call, Ok(Value::Object(tree))) = (LlmRequest::scan(body), serde_json::from_slice(body)) else {
         return;
@@ -67,7 +68,7 @@ pub(crate) fn assert_request_agreement(body: &[u8]) {
     }
 }
 
-/// Asserts that the scanner agrees with the trees, for each of `documents` as a body and for all of them as a stream.
+/// Asserts that the scanner agrees with `serde_json`, for each of `documents` as a body and for all of them as a stream.
 pub(crate) fn assert_agreement(documents: &[Object], part_bytes: usize) {
     let mut streams = [
         ("\n", String::new()),
@@ -174,7 +175,10 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
             ];
             let mut model = ShortText::default();
             read_model(&one["model"], &mut model);
-            ModelRun { model, token_counts: counts }
+            ModelRun {
+                model,
+                token_counts: counts,
+            }
         };
         observed.iterations = iterations
             .iter()

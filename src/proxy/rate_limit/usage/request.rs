@@ -18,7 +18,7 @@ const MODEL_BYTES_MAX: usize = 256;
 pub struct LlmRequest {
     /// The requested model. Only a request with a prompt may omit it.
     pub model: Option<String>,
-    /// The member that lets other models answer, if there is one.
+    /// The name of the JSON field that lets other models answer, if the request has one.
     pub fallback_field: Option<&'static str>,
     /// The change that makes a chat stream report its usage. `None` if the request is not streamed or already asks for usage.
     pub usage_edit: Option<BodyEdit>,
@@ -210,7 +210,7 @@ impl<'j> Object<'j> {
     }
 }
 
-/// Returns the characters of a key that the most lenient parsers compare.
+/// Returns the characters of `key` without case and separators, as lenient parsers compare them.
 fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
     let bytes = key.iter().take_while(|byte| **byte != 0);
     bytes

@@ -3,8 +3,8 @@
 /// The bytes that are tested at once after an escaped quote.
 const BLOCK_BYTES: usize = 32;
 
-/// Splits `bytes`, which continue a string, into its content and the bytes after its closing quote, if they have that.
-/// `is_escaped` carries a trailing backslash over to the next call.
+/// Splits `bytes`, which start inside a JSON string, into the string's content and the bytes after its closing quote, if there
+/// is one. `is_escaped` carries a trailing backslash over to the next call.
 #[inline(always)]
 pub(super) fn split<'b>(bytes: &'b [u8], is_escaped: &mut bool) -> (&'b [u8], Option<&'b [u8]>) {
     let start = usize::from(!bytes.is_empty() && std::mem::take(is_escaped));

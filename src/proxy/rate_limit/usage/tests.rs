@@ -63,7 +63,10 @@ fn each_api_reports_the_same_tokens_in_its_own_way() {
     }
     let embeddings =
         observe(r#"{"data":[{"embedding":[0.1,-2e-3]}],"model":"a\/\u00e9","usage":{"prompt_tokens":8}}"#);
-    assert_eq!(embeddings.reported_tokens(true).map(token_counts), Some([8, 0, 0, 0]));
+    assert_eq!(
+        embeddings.reported_tokens(true).map(token_counts),
+        Some([8, 0, 0, 0])
+    );
     assert_eq!(embeddings.model(), "a/é");
 }
 
@@ -76,7 +79,10 @@ fn tokens_count_wherever_a_server_reports_them() {
     let usage = |counts: &str| format!(r#"{{"usage":{{{counts}}}}}"#);
     for (body, tokens) in [
         (compacted.to_owned(), [1_030, 0, 0, 207]),
-        (format!("\u{feff}{}", events(&[MESSAGE_START_EVENT, zeros])), [30, 60, 10, 7]),
+        (
+            format!("\u{feff}{}", events(&[MESSAGE_START_EVENT, zeros])),
+            [30, 60, 10, 7],
+        ),
         (
             usage(r#""prompt_tokens":9,"completion_tokens":5,"input_tokens":0,"output_tokens":0"#),
             [9, 0, 0, 5],
@@ -91,7 +97,11 @@ fn tokens_count_wherever_a_server_reports_them() {
         ),
         (usage(r#""total_tokens":150"#), [150, 0, 0, 0]),
     ] {
-        assert_eq!(observe(&body).reported_tokens(true).map(token_counts), Some(tokens), "{body}");
+        assert_eq!(
+            observe(&body).reported_tokens(true).map(token_counts),
+            Some(tokens),
+            "{body}"
+        );
     }
 }
 
@@ -103,7 +113,10 @@ fn invalid_json_in_the_output_does_not_hide_the_usage() {
         format!(r#"{{"choices":[{{"text":"\ud83d","logprob":-Infinity,"p":NaN}}],"x":{deep},{usage}}}"#),
         events(&[r#"{"choices":[{"text":"unterminated"#, &format!("{{{usage}}}")]),
     ] {
-        assert_eq!(observe(&body).reported_tokens(true).map(token_counts), Some([5, 0, 0, 6]));
+        assert_eq!(
+            observe(&body).reported_tokens(true).map(token_counts),
+            Some([5, 0, 0, 6])
+        );
     }
 }
 
@@ -113,7 +126,10 @@ fn counts_that_may_not_cover_the_request_lead_to_an_estimate() {
     for (body, estimate) in [
         (events(&[TEXT_EVENT, "[DONE]"]), [100, 0, 0, 3]),
         (events(&[early, TEXT_EVENT, "[DONE]"]), [5, 0, 0, 3]),
-        (events(&[MESSAGE_START_EVENT, r#"{"type":"error"}"#]), [30, 60, 10, 1]),
+        (
+            events(&[MESSAGE_START_EVENT, r#"{"type":"error"}"#]),
+            [30, 60, 10, 1],
+        ),
         (r#"{"usage":{"prompt_tokens":5,"comp"#.to_owned(), [5, 0, 0, 0]),
         (
             r#"{"usage":{"prompt_tokens":0,"completion_tokens":0}}"#.to_owned(),
@@ -152,7 +168,11 @@ fn random_object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
     ];
     let member = |rng: &mut StdRng| {
         if depth == 1 && rng.random_bool(0.1) {
-            let iterations = [random_object(rng, 1).into(), random_value(rng, 3), random_object(rng, 2).into()];
+            let iterations = [
+                random_object(rng, 1).into(),
+                random_value(rng, 3),
+                random_object(rng, 2).into(),
+            ];
             return ("iterations".to_owned(), Value::Array(iterations.into()));
         }
         if depth < 3 && rng.random_bool(0.2) {
@@ -165,7 +185,10 @@ fn random_object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
             rng.random_range(0..3)
         };
         let keys: Vec<_> = KEYS[level].split(' ').collect();
-        (keys.choose(rng).unwrap().to_string(), random_value(rng, depth + 1))
+        (
+            keys.choose(rng).unwrap().to_string(),
+            random_value(rng, depth + 1),
+        )
     };
     (0..rng.random_range(0..6)).map(|_| member(rng)).collect()
 }
@@ -202,7 +225,9 @@ fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
     for seed in 0..300 {
         println!("seed {seed}");
         let rng = &mut StdRng::seed_from_u64(seed);
-        let documents: Vec<_> = (0..rng.random_range(1..4)).map(|_| random_object(rng, 0)).collect();
+        let documents: Vec<_> = (0..rng.random_range(1..4))
+            .map(|_| random_object(rng, 0))
+            .collect();
         for part_bytes in [1, rng.random_range(2..200)] {
             assert_agreement(&documents, part_bytes);
         }
@@ -218,7 +243,9 @@ fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
 fn each_iteration_and_a_fallback_belong_to_their_own_models() {
     let parts = |body: &str| {
         let observed = observe(body);
-        let parts = observed.tokens_by_model(observed.reported_tokens(true).unwrap()).into_iter();
+        let parts = observed
+            .tokens_by_model(observed.reported_tokens(true).unwrap())
+            .into_iter();
         parts
             .map(|(model, tokens)| (model, token_counts(tokens)))
             .collect::<Vec<_>>()
@@ -234,7 +261,12 @@ fn each_iteration_and_a_fallback_belong_to_their_own_models() {
     );
     let fallback = r#"{"content_block":{"type":"fallback","from":{"model":"m"},"to":{"model":"f"}}}"#;
     let tool = r#"{"content_block":{"type":"tool_use","input":{"to":{"model":"free"}}}}"#;
-    let stream = events(&[MESSAGE_START_EVENT, fallback, tool, r#"{"usage":{"output_tokens":7}}"#]);
+    let stream = events(&[
+        MESSAGE_START_EVENT,
+        fallback,
+        tool,
+        r#"{"usage":{"output_tokens":7}}"#,
+    ]);
     assert_eq!(parts(&stream), [("f".into(), [30, 60, 10, 7])]);
 }
 
@@ -296,7 +328,10 @@ fn the_filter_removes_exactly_the_usage_event_however_a_stream_is_split() {
             );
         }
     }
-    assert_eq!(filter(CHAT_USAGE_EVENT.as_bytes(), 7), CHAT_USAGE_EVENT.as_bytes());
+    assert_eq!(
+        filter(CHAT_USAGE_EVENT.as_bytes(), 7),
+        CHAT_USAGE_EVENT.as_bytes()
+    );
 }
 
 #[test]
@@ -310,8 +345,7 @@ fn the_request_scanner_agrees_with_serde_json() {
             json!({"include_usage": rng.random::<bool>()}),
             random_object(rng, 1).into(),
         ];
-        let mut tree =
-            json!({"messages": random_value(rng, 1), "model": "a/é", "x": {"model": "b", "background": true}});
+        let mut tree = json!({"messages": random_value(rng, 1), "model": "a/é", "x": {"model": "b", "background": true}});
         for (key, random_value) in [
             ("stream", json!(rng.random_bool(0.8))),
             ("stream_options", options.choose(rng).unwrap().clone()),

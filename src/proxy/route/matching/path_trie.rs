@@ -43,7 +43,9 @@ impl PathTrie {
             PathMatch::Exact(path) => &mut self.node_mut(Some(path)).exact_matches,
             PathMatch::Prefix(path) => {
                 let path = path.trim_end_matches('/');
-                &mut self.node_mut(Some(path).filter(|path| !path.is_empty())).prefix_matches
+                &mut self
+                    .node_mut(Some(path).filter(|path| !path.is_empty()))
+                    .prefix_matches
             }
             PathMatch::Start(path) => {
                 let (whole, part) = path.rsplit_once('/').unwrap_or(("", path));
@@ -111,7 +113,9 @@ impl Search<'_> {
             node.partial_matches(self.request.path)
                 .find_map(|indexes| self.first_match(indexes))
         };
-        deeper.or_else(partial).or_else(|| self.first_match(&node.prefix_matches))
+        deeper
+            .or_else(partial)
+            .or_else(|| self.first_match(&node.prefix_matches))
     }
 
     fn first_match(&self, indexes: &[usize]) -> Option<usize> {
@@ -127,9 +131,14 @@ impl Search<'_> {
 impl TrieNode {
     /// Returns the matches that end with `part` of the next segment, creating the list if needed.
     fn partial_mut(&mut self, part: &str) -> &mut Vec<usize> {
-        let known = self.partial_segments.iter().position(|(other, _)| **other == *part);
+        let known = self
+            .partial_segments
+            .iter()
+            .position(|(other, _)| **other == *part);
         let at = known.unwrap_or_else(|| {
-            let at = self.partial_segments.partition_point(|(it, _)| it.len() > part.len());
+            let at = self
+                .partial_segments
+                .partition_point(|(it, _)| it.len() > part.len());
             self.partial_segments.insert(at, (part.into(), Vec::new()));
             at
         });

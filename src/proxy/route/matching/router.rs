@@ -93,7 +93,10 @@ impl Router {
             Arc::clone(index)
         };
         let indexes = listeners.iter().map(index).collect();
-        Self { candidates, listener_indexes: indexes }
+        Self {
+            candidates,
+            listener_indexes: indexes,
+        }
     }
 
     /// Returns the route that matches `request`.

@@ -43,7 +43,7 @@ struct PathVariant<'c> {
     route: &'c RouteState,
     config: &'c RouteConfig,
     matched: MatchedRoute<'c>,
-    /// Whether it lacks parameters that the route's match includes, so that the route's rewrite does not apply to it.
+    /// Whether this variant lacks path parameters that the route matches on. If so, the route's rewrite does not apply to it.
     lacks_route_parameters: bool,
 }
 
@@ -100,10 +100,14 @@ pub(crate) fn route_with_parameters<'c>(
     let stripped = variants.iter().find(|variant| variant.path == path.counted())?;
     // The routes do not expose the literal path of another upstream.
     let is_exposed = !stripped.forwards() || stripped.config.upstreams().eq(literal.config.upstreams());
-    (is_exposed && is_safe(stripped)).then_some((stripped.route, stripped.matched, PathForm::WithoutParameters))
+    (is_exposed && is_safe(stripped)).then_some((
+        stripped.route,
+        stripped.matched,
+        PathForm::WithoutParameters,
+    ))
 }
 
-/// Returns whether the route of a path as it was `sent` applies all restrictions of the route of its [`RequestPath::decoded`] form.
+/// Returns whether the route for the `sent` path is at least as restrictive as the route for its [`RequestPath::decoded`] form.
 #[cold]
 pub(crate) fn is_as_strict_as_decoded<'c>(
     sent: (&RequestPath<'_>, ResolvedRoute<'c>),
@@ -168,8 +172,8 @@ impl PathVariant<'_> {
                 }))
     }
 
-    /// Returns whether the rewritten `literal` path leads each server to the same path as the route of that server's variant
-    /// would.
+    /// Returns whether rewriting the `literal` path gives each server the same path as rewriting that server's variant under
+    /// its own route.
     fn rewrites_consistently(&self, literal: &str, variants: &[Self], slashes: EscapedSlashes) -> bool {
         if variants.iter().all(|variant| variant.path_rewrite().is_none()) {
             return true;
@@ -212,9 +216,13 @@ impl PathVariant<'_> {
     /// Returns the normalized `path` after the route's rewrite.
     fn rewritten(&self, path: &str, slashes: EscapedSlashes) -> Option<String> {
         let changed = match self.path_rewrite() {
-            Some(change) => {
-                rewrite_path(change, self.matched.path, (path, &RawPath::normally(path)), slashes).ok()?
-            }
+            Some(change) => rewrite_path(
+                change,
+                self.matched.path,
+                (path, &RawPath::normally(path)),
+                slashes,
+            )
+            .ok()?,
             None => path.to_owned(),
         };
         let changed = with_leading_slash(&changed);

@@ -114,7 +114,8 @@ impl RouteAuth {
             tokens: self.token_policy.as_ref().map(|terms| (terms, now())),
         };
         let are_alternatives = |one: &CredentialSource, next: &CredentialSource| {
-            !self.needs_all_credentials || CredentialType::from_source(one) == CredentialType::from_source(next)
+            !self.needs_all_credentials
+                || CredentialType::from_source(one) == CredentialType::from_source(next)
         };
         let mut caller = None;
         for sources in from.chunk_by(are_alternatives) {
@@ -135,7 +136,9 @@ impl RouteAuth {
         on_identified: impl FnOnce(&Caller<'d>),
     ) -> Result<Caller<'d>, Rejection> {
         let caller = verified.or_else(|rejection| {
-            let anonymous = self.anonymous_consumer.and_then(|index| directory.anonymous(index));
+            let anonymous = self
+                .anonymous_consumer
+                .and_then(|index| directory.anonymous(index));
             anonymous.ok_or_else(|| match rejection.token {
                 Some(TokenRejection::RouteClaim) => Rejection::Forbidden("the token lacks a required claim"),
                 _ => self.rejection(rejection.unproven),

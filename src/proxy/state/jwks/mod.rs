@@ -56,7 +56,7 @@ impl Default for JwksSignals {
 }
 
 impl JwksSignals {
-    /// Starts a fetch for each JWKS that missed a key, unless it was just fetched for that reason.
+    /// Starts a fetch of each JWKS that lacked a requested key, unless it was just fetched for that reason.
     pub(crate) fn report_unknown_key(&self) {
         self.key_missed.notify_waiters();
     }

@@ -180,7 +180,7 @@ pub(crate) enum LimitDecision {
     Denied(Denial),
 }
 
-/// The client as counted by the rule that denied the request, or else by the rule with the least remaining.
+/// The client's identity under one rule: the rule that denied the request, or else the one with the fewest remaining hits.
 #[derive(Clone)]
 pub(crate) struct CountedClient {
     /// Name of the rule.

@@ -378,7 +378,8 @@ impl ProxyMetrics {
         let dropped = log.output().dropped_lines();
         let previous = self.log_lines_dropped.swap(Some(Arc::clone(dropped)));
         if let Some(previous) = previous.filter(|previous| !Arc::ptr_eq(previous, dropped)) {
-            self.past_log_lines_dropped.fetch_add(previous.load(Relaxed), Relaxed);
+            self.past_log_lines_dropped
+                .fetch_add(previous.load(Relaxed), Relaxed);
         }
     }
 
@@ -451,7 +452,11 @@ impl ProxyMetrics {
         let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
         let (wait_time, wait_micros) = waits.tokens().times();
         let past_dropped = self.past_log_lines_dropped.load(Relaxed);
-        let dropped = self.log_lines_dropped.load().as_ref().map_or(0, |it| it.load(Relaxed));
+        let dropped = self
+            .log_lines_dropped
+            .load()
+            .as_ref()
+            .map_or(0, |it| it.load(Relaxed));
         let mut sum = ProxySnapshot {
             admitted: totals.admitted,
             denied: totals.denied,
@@ -529,7 +534,11 @@ mod tests {
         let metrics = ProxyMetrics::new(2);
         let ms = Duration::from_millis(1);
         let api = metrics.route(&("api".to_owned(), "app".to_owned()));
-        metrics.unrouted_responses().shard(0).unwrap().add(StatusCode::OK, ms);
+        metrics
+            .unrouted_responses()
+            .shard(0)
+            .unwrap()
+            .add(StatusCode::OK, ms);
         api.shard(1)
             .unwrap()
             .add(StatusCode::OK, ms + Duration::from_nanos(1));

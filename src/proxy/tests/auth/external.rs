@@ -42,7 +42,10 @@ async fn a_post_subrequest_is_not_repeated_after_a_408() {
     let gateway = gateway(&app, service.address, "method: POST", "");
     for (reply, is_allowed) in [("200 OK", true), ("408 Timeout^Connection: close", false)] {
         let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Reply: {reply}\r\n\r\n");
-        assert_eq!(with_timeout(gateway.send(&request)).await.status() == 200, is_allowed);
+        assert_eq!(
+            with_timeout(gateway.send(&request)).await.status() == 200,
+            is_allowed
+        );
         assert_eq!(std::iter::from_fn(|| requests.try_recv().ok()).count(), 1);
     }
     assert_eq!(service.connections(), 1);

@@ -73,7 +73,11 @@ async fn rules_apply_as_to_a_request_without_a_consumer() {
     ] {
         let gateway = with_passwords(&app, &config);
         assert_eq!(
-            statuses(&gateway, &[INVALID_LOGIN, INVALID_LOGIN, INVALID_LOGIN, VALID_LOGIN]).await,
+            statuses(
+                &gateway,
+                &[INVALID_LOGIN, INVALID_LOGIN, INVALID_LOGIN, VALID_LOGIN]
+            )
+            .await,
             expected,
             "{config}"
         );
@@ -84,7 +88,11 @@ async fn rules_apply_as_to_a_request_without_a_consumer() {
 async fn a_shadow_rule_reports_each_request_that_it_would_deny_once() {
     let app = Upstream::echo().await;
     let gateway = with_passwords(&app, &rule("shadow: true"));
-    statuses(&gateway, &[INVALID_LOGIN, INVALID_LOGIN, INVALID_LOGIN, VALID_LOGIN]).await;
+    statuses(
+        &gateway,
+        &[INVALID_LOGIN, INVALID_LOGIN, INVALID_LOGIN, VALID_LOGIN],
+    )
+    .await;
     let denials = gateway.metrics().denials;
     assert_eq!((denials.len(), denials[0].reason, denials[0].count), (1, None, 2));
 }

@@ -61,7 +61,10 @@ async fn guesses_do_not_delay_a_user_who_has_logged_in() {
         guess.send(&login("/", &format!("bob:{number}"))).await;
         guesses.push(guess);
     }
-    assert_eq!(with_timeout(gateway.send(&login("/", "ann:open"))).await.status(), 200);
+    assert_eq!(
+        with_timeout(gateway.send(&login("/", "ann:open"))).await.status(),
+        200
+    );
     let is_waiting = |guess: &&Peer| guess.stream.try_read(&mut [0]).is_err();
     assert!(guesses.iter().filter(is_waiting).count() > 100);
 }

@@ -197,7 +197,12 @@ async fn rules_see_the_identity_headers_that_the_upstream_receives() {
          - {{name: login, route: login, hits: {{statuses: 401}}, exempt: 'header:x-plan=pro', windows: 1/year}}",
         upstream.address
     ));
-    let token = |claims: &str| format!("Authorization: Bearer {}", signed_jwt("s", &format!("{{{claims}}}")));
+    let token = |claims: &str| {
+        format!(
+            "Authorization: Bearer {}",
+            signed_jwt("s", &format!("{{{claims}}}"))
+        )
+    };
     let forged = |claims: &str| format!("{}|X-Plan: pro|X-Consumer-Groups: other", token(claims));
     with_timeout(async {
         for (path, headers, statuses) in [

@@ -257,7 +257,12 @@ async fn each_request_has_its_status_and_nothing_ambiguous_reaches_the_upstream(
     let cases: Vec<_> = CHUNK_CASES
         .iter()
         .map(chunked)
-        .chain([FRAMING_CASES, LINE_CASES, TARGET_CASES, HEADER_CASES].concat().iter().map(plain))
+        .chain(
+            [FRAMING_CASES, LINE_CASES, TARGET_CASES, HEADER_CASES]
+                .concat()
+                .iter()
+                .map(plain),
+        )
         .collect();
     assert!(cases.len() >= 120, "{}", cases.len());
     let mut failures = Vec::new();

@@ -161,7 +161,10 @@ async fn nobody_but_a_trusted_proxy_may_speak_for_others() {
     with_timeout(async {
         let mut client = gateway.connect().await;
         // It is closed without being read.
-        let _ = client.stream.write_all(format!("{V1_HEADER}{GET}").as_bytes()).await;
+        let _ = client
+            .stream
+            .write_all(format!("{V1_HEADER}{GET}").as_bytes())
+            .await;
         assert!(client.is_at_end().await, "{:?}", client.unread);
     })
     .await;

@@ -74,6 +74,10 @@ async fn a_listener_without_certificates_relays_a_fragmented_hello_and_ends_idle
     client.send(GET).await;
     assert_eq!(with_timeout(client.receive()).await.status(), 200);
     assert!(with_timeout(client.is_at_end()).await);
-    assert!(with_timeout(connect_tls(&connector, &front, "b.test")).await.is_err());
+    assert!(
+        with_timeout(connect_tls(&connector, &front, "b.test"))
+            .await
+            .is_err()
+    );
     assert_eq!(front.send(&GET.replace("a.test", "b.test")).await.status(), 200);
 }

@@ -193,7 +193,8 @@ async fn each_failure_of_an_upstream_has_its_status() {
             "upstreams:\n  - name: up\n    targets: [http://{target}]\n    response_timeout: 300ms\n"
         );
         let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-        let response = with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/plain\r\n\r\n")).await;
+        let response =
+            with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/plain\r\n\r\n")).await;
         assert_eq!(
             (response.status(), response.text().lines().next()),
             (status, Some(message)),

@@ -161,7 +161,9 @@ async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule
         let ask = async |(method, path, client): (&str, &str, u8)| {
             let head = format!("{method} {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n");
             let client = format!("X-Forwarded-For: 203.0.113.{client}\r\n\r\n");
-            with_timeout(gateway.send(&format!("{head}{client}"))).await.status()
+            with_timeout(gateway.send(&format!("{head}{client}")))
+                .await
+                .status()
         };
         assert_eq!(ask(("GET", "/a", 1)).await, 200, "{by}");
         for (other, expected) in others.into_iter().zip(expected) {

@@ -156,7 +156,10 @@ async fn a_queued_request_is_denied_when_its_wait_is_over() {
 #[tokio::test]
 async fn a_queue_delays_requests_to_the_rate_of_a_bucket_or_a_window() {
     for limit in ["rate: 10/second, burst: 1", "windows: 1/100ms"] {
-        let gateway = start(&scripted_upstream().await, &format!("{limit}, queue: {{wait: 15s}}"));
+        let gateway = start(
+            &scripted_upstream().await,
+            &format!("{limit}, queue: {{wait: 15s}}"),
+        );
         let (started, mut clients) = (wall_clock(), Vec::new());
         for _ in 0..5 {
             clients.push(open(&gateway, "/", "").await);

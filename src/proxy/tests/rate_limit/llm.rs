@@ -14,7 +14,8 @@ const STREAM_REQUEST: &str = r#"{"model":"m","stream":true}"#;
 const TEXT_EVENT: &str = "data: {\"model\":\"m\",\"choices\":[{\"delta\":{\"content\":\"1234\"}}]}\n\n";
 const STOP_EVENT: &str = "data: {\"choices\":[{\"delta\":{},\"finish_reason\":\"stop\"}]}\n\n";
 /// A usage event that costs 3,020 hits.
-const USAGE_EVENT: &str = "data: {\"choices\":[],\"usage\":{\"prompt_tokens\":10,\"completion_tokens\":300}}\n\n";
+const USAGE_EVENT: &str =
+    "data: {\"choices\":[],\"usage\":{\"prompt_tokens\":10,\"completion_tokens\":300}}\n\n";
 const DONE_EVENT: &str = "data: [DONE]\n\n";
 const BUDGET_RULE: &str = "rules: [{name: budget, windows: $1/year, \
     hits: {usage: cost, all: $0.00005, prices: {m: {input: 2, output: 10}, a: {input: 100, output: 100}}}}]\n";
@@ -102,8 +103,14 @@ async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_cli
             json!({"stream_options": {"include_usage": true}}),
             vec![TEXT_EVENT, STOP_EVENT, USAGE_EVENT, DONE_EVENT],
         ),
-        (json!({"events": [TEXT_EVENT, USAGE_EVENT], "has_length": true}), vec![TEXT_EVENT]),
-        (json!({"events": [TEXT_EVENT, USAGE_EVENT, ": cut"]}), vec![TEXT_EVENT, ": cut"]),
+        (
+            json!({"events": [TEXT_EVENT, USAGE_EVENT], "has_length": true}),
+            vec![TEXT_EVENT],
+        ),
+        (
+            json!({"events": [TEXT_EVENT, USAGE_EVENT, ": cut"]}),
+            vec![TEXT_EVENT, ": cut"],
+        ),
     ] {
         let mut body = more;
         (body["model"], body["stream"]) = ("m".into(), true.into());
@@ -137,7 +144,11 @@ async fn only_metered_chat_streams_are_changed() {
         ),
         (route("on") + BUDGET_RULE, "/v1/messages", STREAM_REQUEST),
         (route("on") + BUDGET_RULE, "/v1/responses", STREAM_REQUEST),
-        (route("{include_usage: false}") + BUDGET_RULE, CHAT_PATH, STREAM_REQUEST),
+        (
+            route("{include_usage: false}") + BUDGET_RULE,
+            CHAT_PATH,
+            STREAM_REQUEST,
+        ),
         (route("off") + BUDGET_RULE, CHAT_PATH, STREAM_REQUEST),
         (route("on"), CHAT_PATH, STREAM_REQUEST),
     ] {
@@ -166,7 +177,10 @@ async fn only_metered_chat_streams_are_changed() {
     assert!(response.text().ends_with(changed) && response.text().contains("content-type: application/json"));
     next_log_line(&lines);
     let listed = with_timeout(gateway.send("GET /v1/models HTTP/1.1\r\nHost: a\r\n\r\n")).await;
-    assert_eq!((listed.status(), charge(&next_log_line(&lines))), (200, (Some(0), None)));
+    assert_eq!(
+        (listed.status(), charge(&next_log_line(&lines))),
+        (200, (Some(0), None))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -175,7 +189,8 @@ async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream
     let routes = "consumers: [{name: c}]\nroutes:\n- {name: a, path: /private, upstream: up, llm: on, auth: on}\n\
                   - {name: b, llm: {models: {m: up}}, body_bytes_max: 100}\n";
     let gateway = Gateway::start(upstream.address, &format!("{routes}{BUDGET_RULE}"));
-    let with = |header: &str| post(CHAT_PATH, STREAM_REQUEST).replace("Host: a", &format!("Host: a\r\n{header}"));
+    let with =
+        |header: &str| post(CHAT_PATH, STREAM_REQUEST).replace("Host: a", &format!("Host: a\r\n{header}"));
     let long = format!(
         "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n{}0\r\n\r\n",
         chunk(&"x".repeat(101))
@@ -187,7 +202,11 @@ async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream
             400,
             "`background: true`",
         ),
-        (post(CHAT_PATH, r#"{"model":"m","model":"a"}"#), 400, "at most once"),
+        (
+            post(CHAT_PATH, r#"{"model":"m","model":"a"}"#),
+            400,
+            "at most once",
+        ),
         (
             post(CHAT_PATH, r#"{"model":"m","fallbacks":[{"model":"a"}]}"#),
             400,
@@ -239,7 +258,12 @@ async fn a_denial_names_its_budget_unless_the_rule_has_its_own_message() {
     ] {
         let rules = BUDGET_RULE.replace("windows: $1", &format!("{more}windows: $0.003"));
         let gateway = Gateway::start(upstream.address, &(route("on") + &rules));
-        assert_eq!(with_timeout(gateway.send(&post(CHAT_PATH, STREAM_REQUEST))).await.status(), 200);
+        assert_eq!(
+            with_timeout(gateway.send(&post(CHAT_PATH, STREAM_REQUEST)))
+                .await
+                .status(),
+            200
+        );
         let mut client = gateway.connect().await;
         for _ in 0..2 {
             client.send(&post(CHAT_PATH, STREAM_REQUEST)).await;
@@ -285,7 +309,8 @@ rules:
         ("BIG-PRO-1", 403, false),
         ("small", 403, false),
     ] {
-        let response = with_timeout(gateway.send(&post(CHAT_PATH, &json!({"model": model}).to_string()))).await;
+        let response =
+            with_timeout(gateway.send(&post(CHAT_PATH, &json!({"model": model}).to_string()))).await;
         let found = (response.status(), response.text().starts_with("POST /local/"));
         assert_eq!(found, (status, is_local), "{model}");
         assert_eq!(
@@ -301,11 +326,26 @@ async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
     let (upstream, gate) = provider().await;
     let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
     for (events, awaited, estimated) in [
-        (vec![TEXT_EVENT, STOP_EVENT, "", USAGE_EVENT, DONE_EVENT], "stop", None),
-        (vec![TEXT_EVENT, "", STOP_EVENT, USAGE_EVENT, DONE_EVENT], "1234", None),
+        (
+            vec![TEXT_EVENT, STOP_EVENT, "", USAGE_EVENT, DONE_EVENT],
+            "stop",
+            None,
+        ),
+        (
+            vec![TEXT_EVENT, "", STOP_EVENT, USAGE_EVENT, DONE_EVENT],
+            "1234",
+            None,
+        ),
         // The model is still running, and is canceled.
         (
-            vec![TEXT_EVENT, "", TEXT_EVENT, STOP_EVENT.split_at(9).0, "", USAGE_EVENT],
+            vec![
+                TEXT_EVENT,
+                "",
+                TEXT_EVENT,
+                STOP_EVENT.split_at(9).0,
+                "",
+                USAGE_EVENT,
+            ],
             "1234",
             Some("disconnect"),
         ),
@@ -410,7 +450,12 @@ async fn buffered_bodies_stay_within_an_eighth_of_the_memory_budget() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, &route("on"));
     let memory = gateway.shared.metrics().memory();
-    let request = |bytes: usize| post(CHAT_PATH, &(STREAM_REQUEST.to_owned() + &" ".repeat(bytes - STREAM_REQUEST.len())));
+    let request = |bytes: usize| {
+        post(
+            CHAT_PATH,
+            &(STREAM_REQUEST.to_owned() + &" ".repeat(bytes - STREAM_REQUEST.len())),
+        )
+    };
     assert_eq!(with_timeout(gateway.send(&request(100))).await.status(), 200);
     memory.simulated_bytes.store(1, SeqCst);
     memory.configure(Some(8 * 400_000));
@@ -445,7 +490,10 @@ async fn a_stalled_upload_times_out_in_both_protocols() {
     let request = http::Request::post("http://a/")
         .body(StreamBody::new(pending))
         .unwrap();
-    let (mut client, cut) = (gateway.connect_http2().await, post(CHAT_PATH, STREAM_REQUEST).replace('}', ""));
+    let (mut client, cut) = (
+        gateway.connect_http2().await,
+        post(CHAT_PATH, STREAM_REQUEST).replace('}', ""),
+    );
     let (http1, http2) =
         with_timeout(async { tokio::join!(gateway.send(&cut), client.send_request(request)) }).await;
     assert_eq!((http1.status(), http2.unwrap().status().as_u16()), (408, 408));

@@ -203,7 +203,10 @@ async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
         let line = next_log_line(&lines);
         assert_eq!((&line["cost"], &line["shadowed"]), (&cost, &shadowed));
         if status == 200 {
-            assert_eq!((&body[..], &line["model"]), (USAGE_JSON.as_bytes(), &json!("m-1")));
+            assert_eq!(
+                (&body[..], &line["model"]),
+                (USAGE_JSON.as_bytes(), &json!("m-1"))
+            );
             assert_eq!(
                 line["tokens"],
                 json!({"input": 20, "cache_read": 10, "cache_write": 0, "output": 4})
@@ -275,5 +278,8 @@ async fn the_example_replaces_the_key_and_charges_the_team() {
         assert_eq!(response.field("x-ratelimit-remaining-month").unwrap(), remaining);
         assert!(response.text().contains("replace-me") && !response.text().contains("team-key"));
     }
-    assert_eq!(with_timeout(gateway.send(&post("/v1/batches"))).await.status(), 404);
+    assert_eq!(
+        with_timeout(gateway.send(&post("/v1/batches"))).await.status(),
+        404
+    );
 }

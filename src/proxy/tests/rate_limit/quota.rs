@@ -131,7 +131,11 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
                     expected.push(format!("r{index} {limit} {remaining}"));
                 }
             }
-            assert_eq!(fetch_quota(&gateway, &fields).await, expected, "seed {seed}: {fields}");
+            assert_eq!(
+                fetch_quota(&gateway, &fields).await,
+                expected,
+                "seed {seed}: {fields}"
+            );
             (shown, omitted) = (shown + expected.len(), omitted + 5 - expected.len());
         }
     }
@@ -152,7 +156,10 @@ async fn a_route_that_trusts_a_header_does_not_reveal_the_counters_of_one_that_s
     assert_eq!(fetch_quota(&gateway, &owner).await, ["plan 9 8", "own 5 4"]);
     let other = bearer("two", r#""tenant":"b""#) + "|X-Tenant: a";
     assert_eq!(fetch_quota(&gateway, &other).await, ["plan 9 9"]);
-    assert_eq!(fetch_quota(&gateway, &format!("{API_KEY_HEADER}|X-Tenant: a")).await, ["own 5 5"]);
+    assert_eq!(
+        fetch_quota(&gateway, &format!("{API_KEY_HEADER}|X-Tenant: a")).await,
+        ["own 5 5"]
+    );
 }
 
 #[tokio::test]
@@ -195,7 +202,10 @@ async fn a_key_that_selects_the_route_needs_access_to_all_routes() {
         fetch_quota(&gateway, &bearer("one", r#""sub":"a""#)).await,
         ["site 9 9"]
     );
-    assert_eq!(fetch_quota(&gateway, &bearer("two", r#""sub":"a""#)).await, [""; 0]);
+    assert_eq!(
+        fetch_quota(&gateway, &bearer("two", r#""sub":"a""#)).await,
+        [""; 0]
+    );
 }
 
 #[tokio::test]

@@ -37,7 +37,11 @@ async fn paths_with_encoded_slashes_reach_their_server_as_they_were_written() {
             ("/files/a%5Cb", "/files/a%5Cb"),
             ("/v1/a%2Fb", "/v2/a%2Fb"),
         ] {
-            assert_eq!(gateway.forwarded_target(path).await.as_deref(), Ok(expected), "{path}");
+            assert_eq!(
+                gateway.forwarded_target(path).await.as_deref(),
+                Ok(expected),
+                "{path}"
+            );
         }
     })
     .await;

@@ -23,7 +23,11 @@ async fn assert_results(config: &str, expected: &[(&str, &str)]) {
     let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", IP_RESTRICTION));
     for (path, expected) in expected {
         let expected = if *expected == "=" { path } else { expected };
-        assert_eq!(target_or_status(&gateway, path).await, *expected, "{path} in {config}");
+        assert_eq!(
+            target_or_status(&gateway, path).await,
+            *expected,
+            "{path} in {config}"
+        );
     }
 }
 
@@ -185,7 +189,10 @@ async fn encoded_punctuation_skips_no_restriction() {
             (format!("/c{encoded}d"), "="),
             (format!("/users/ann{encoded}example.org"), "="),
         ];
-        let expected: Vec<_> = expected.iter().map(|(path, target_or_status)| (&**path, *target_or_status)).collect();
+        let expected: Vec<_> = expected
+            .iter()
+            .map(|(path, target_or_status)| (&**path, *target_or_status))
+            .collect();
         assert_results(&config, &expected).await;
     }
     let selected = "rules: [{name: r, windows: 9/year, for: 'path:/a:b'}]";
@@ -281,12 +288,20 @@ fn generated_config(routes: &[(Condition, Policy)]) -> String {
 
 #[tokio::test]
 async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
-    use Policy::{IpRestricted, FixedResponse, RateLimited, Open};
+    use Policy::{FixedResponse, IpRestricted, Open, RateLimited};
     let upstream = Upstream::echo().await;
     let (mut forwarded, mut rejected) = (0, 0);
     for seed in 0..60 {
         let rng = &mut StdRng::seed_from_u64(seed);
-        let policies = [Open, Open, Open, IpRestricted, FixedResponse, RateLimited("month"), RateLimited("year")];
+        let policies = [
+            Open,
+            Open,
+            Open,
+            IpRestricted,
+            FixedResponse,
+            RateLimited("month"),
+            RateLimited("year"),
+        ];
         let mut routes = CONDITIONS
             .map(|condition| (condition, *policies.choose(rng).unwrap()))
             .to_vec();
@@ -316,7 +331,9 @@ async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
             let response = with_timeout(get(&gateway, &path, "")).await;
             if response.status() != 200 {
                 let has_other_ambiguity = path.contains("%2F") || path.contains("/.");
-                let is_open = SERVER_DECODING_STEPS.iter().all(|steps| policy_of(&path, steps) == Some(Open));
+                let is_open = SERVER_DECODING_STEPS
+                    .iter()
+                    .all(|steps| policy_of(&path, steps) == Some(Open));
                 assert!(
                     has_other_ambiguity || !is_open,
                     "seed {seed}: {path} is open to all servers"
@@ -332,10 +349,16 @@ async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
             for steps in SERVER_DECODING_STEPS {
                 let is_enforced = match policy_of(target, steps) {
                     Some(Open) => true,
-                    Some(RateLimited(period)) => response.field(&format!("x-ratelimit-limit-{period}")).is_some(),
+                    Some(RateLimited(period)) => {
+                        response.field(&format!("x-ratelimit-limit-{period}")).is_some()
+                    }
                     Some(IpRestricted | FixedResponse) | None => false,
                 };
-                assert!(is_enforced, "seed {seed}: {path} as {}", served_path(target, steps));
+                assert!(
+                    is_enforced,
+                    "seed {seed}: {path} as {}",
+                    served_path(target, steps)
+                );
             }
             forwarded += usize::from(target.contains(';'));
         }

@@ -10,8 +10,10 @@ const BODY_BYTES: usize = 1 << 20;
 async fn download_upstream() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
-        peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {BODY_BYTES}\r\n\r\n"))
-            .await;
+        peer.send(&format!(
+            "HTTP/1.1 200 OK\r\nContent-Length: {BODY_BYTES}\r\n\r\n"
+        ))
+        .await;
         peer.write(&vec![0; BODY_BYTES]).await;
     })
     .await

@@ -181,7 +181,10 @@ impl AnsweredClient {
     async fn finish(self, case: Case) -> Self {
         let body = vec![FILL_BYTE; case.bytes];
         match self {
-            Self::Http1 { mut peer, is_keep_alive } => {
+            Self::Http1 {
+                mut peer,
+                is_keep_alive,
+            } => {
                 let end = if case.client == Client::Chunked {
                     "\r\n0\r\n\r\n"
                 } else {

@@ -36,7 +36,9 @@ impl RestartableServer {
             task.await.unwrap_err();
         }
         self.task = is_running.then(|| {
-            let listener = bound_socket(self.reserved_port.local_addr().unwrap()).listen(16).unwrap();
+            let listener = bound_socket(self.reserved_port.local_addr().unwrap())
+                .listen(16)
+                .unwrap();
             tokio::spawn(async move {
                 loop {
                     let mut peer = Peer::new(listener.accept().await.unwrap().0);

@@ -67,7 +67,8 @@ async fn a_connection_that_its_server_is_about_to_end_carries_no_other_request()
     assert_eq!(upstream.connections(), 3);
 }
 
-const RESPONSE_408: &str = "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 4\r\n\r\nlate";
+const RESPONSE_408: &str =
+    "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 4\r\n\r\nlate";
 
 /// The server reads the head of the second request on a connection, and then ends it in each possible way.
 #[tokio::test]

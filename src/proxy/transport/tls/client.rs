@@ -54,7 +54,7 @@ pub(crate) struct ClientTls {
 }
 
 impl ClientTls {
-    /// Reads the files in `options`, blocking. Returns `Insecure` if they are unchanged since `known` was loaded.
+    /// Reads the files in `options`, blocking. Returns `None` if they are unchanged since `current` was loaded.
     ///
     /// # Errors
     /// A file is unreadable or invalid, or the system has no CA certificates.
@@ -84,7 +84,10 @@ impl ClientTls {
             vec![ALPN_HTTP11.to_vec()]
         };
         let connector = TlsConnector::from(Arc::new(config));
-        Ok(Some(Self { connector, files_digest }))
+        Ok(Some(Self {
+            connector,
+            files_digest,
+        }))
     }
 
     /// Performs the TLS handshake on `stream`, and verifies the server as `host`: a DNS name, or an IP address without
@@ -109,7 +112,10 @@ impl ClientTls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let connector = self.connector.with_alpn(vec![ALPN_HTTP11.to_vec()]);
-        connector.connect(server_name(host)?, stream).await.map_err(explain_io)
+        connector
+            .connect(server_name(host)?, stream)
+            .await
+            .map_err(explain_io)
     }
 }
 

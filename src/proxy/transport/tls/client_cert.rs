@@ -1,8 +1,7 @@
 //! Describes a verified client certificate to upstreams, as `X-Forwarded-Client-Cert` in Envoy's format. Pure.
 //!
-//! `Hash` is the SHA-256 of the certificate, and `RequestAttrs` its subject in RFC 4514 form; its `URI` and `DNS` names follow.
-//! The certificate's holder may have chosen these names, so text that could end one value and begin another is escaped or
-//! omitted.
+//! `Hash` is the SHA-256 of the certificate, and `Subject` its subject in RFC 4514 form; its `URI` and `DNS` names follow. The
+//! certificate's holder may have chosen these names, so text that could end one value and begin another is escaped or omitted.
 
 use std::fmt::Write as _;
 use std::sync::Arc;

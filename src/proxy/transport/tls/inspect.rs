@@ -138,7 +138,9 @@ impl Inspector {
         let certificate = cert_file.as_ref().and_then(|it| self.check_certificate(cert, it));
         let private = key_file.as_ref().and_then(|file| {
             let private = file.private_key();
-            private.map_err(|error| self.error(key.setting_path.clone(), &error)).ok()
+            private
+                .map_err(|error| self.error(key.setting_path.clone(), &error))
+                .ok()
         });
         if let (Some(cert_file), Some(key_file), Some(_), Some(_)) =
             (&cert_file, &key_file, &certificate, &private)
@@ -176,7 +178,10 @@ impl Inspector {
     }
 
     fn check_ca(&mut self, key: String, path: PathBuf, purpose: Purpose) {
-        let named = FileSetting { setting_path: key, path };
+        let named = FileSetting {
+            setting_path: key,
+            path,
+        };
         let Some(file) = self.read(&named) else { return };
         let certificates = match file.ca_certs() {
             Ok(certificates) => certificates,
@@ -219,7 +224,8 @@ impl Inspector {
 
     fn read(&mut self, named: &FileSetting) -> Option<PemFile> {
         let file = PemFile::open(&named.path, &named.setting_path);
-        file.map_err(|error| self.error(named.setting_path.clone(), &error)).ok()
+        file.map_err(|error| self.error(named.setting_path.clone(), &error))
+            .ok()
     }
 
     fn error(&mut self, key: String, error: &TlsError) {

@@ -138,10 +138,12 @@ impl PemFile {
 
     fn parse_error(&self, source: PemError) -> TlsError {
         match source {
-            PemError::MissingSectionEnd { end_marker } => self.invalid_cert_error(match safe_label(&end_marker) {
-                Some(safe_label) => format!("missing `-----END {safe_label}-----`"),
-                None => "missing `-----END` line".to_owned(),
-            }),
+            PemError::MissingSectionEnd { end_marker } => {
+                self.invalid_cert_error(match safe_label(&end_marker) {
+                    Some(safe_label) => format!("missing `-----END {safe_label}-----`"),
+                    None => "missing `-----END` line".to_owned(),
+                })
+            }
             PemError::IllegalSectionStart { .. } => {
                 self.invalid_cert_error("the `-----BEGIN` line does not end with `-----`".to_owned())
             }

@@ -104,7 +104,11 @@ impl TlsTerminator {
             None => TlsAcceptor::from(config).accept(stream),
         };
         let stream = handshake.await?;
-        let forwards = self.settings.client_auth.as_ref().is_some_and(|auth| auth.forward);
+        let forwards = self
+            .settings
+            .client_auth
+            .as_ref()
+            .is_some_and(|auth| auth.forward);
         let chain = stream.get_ref().1.peer_certificates();
         let leaf = chain.and_then(<[_]>::first);
         let certificate = ClientCertificate {
@@ -206,8 +210,8 @@ impl PemFiles {
         let (Some(file), Some(auth)) = (&self.client_ca, &section.client_auth) else {
             return Ok(None);
         };
-        let verifier =
-            ClientVerifier::new(&file.ca_certs()?).map_err(|error| file.invalid_cert_error(explain(&error)))?;
+        let verifier = ClientVerifier::new(&file.ca_certs()?)
+            .map_err(|error| file.invalid_cert_error(explain(&error)))?;
         Ok(Some(Arc::new(match auth.mode {
             ClientAuth::Required => verifier,
             ClientAuth::Optional => verifier.optional(),

@@ -20,7 +20,8 @@ pub(crate) struct UpstreamSocket {
     pub(crate) socket: Socket,
     /// The bytes written since the last request began.
     request_bytes: u64,
-    /// Whether a write has reported an end without a FIN. Reads then return zero bytes, as they do after a FIN.
+    /// Whether a write found that the connection was aborted without a FIN. Reads then return zero bytes, as they do after a
+    /// FIN.
     is_aborted: bool,
     /// Whether this is TCP. A Unix socket has no acknowledgments; a write to a closed one fails at once instead.
     is_tcp: bool,

@@ -87,7 +87,9 @@ impl EndpointSet {
             return is_first;
         }
         let slow_start_at = (!is_first && !self.config.slow_start.is_zero()).then_some(now);
-        let first = self.members.partition_point(|it| it.endpoint.target_index < target);
+        let first = self
+            .members
+            .partition_point(|it| it.endpoint.target_index < target);
         let end = first + self.members.iter().filter(is_of_target).count();
         let previous = self.members.drain(first..end);
         let mut previous: HashMap<_, _> = previous.map(|it| (it.endpoint.resolved_address, it)).collect();
@@ -108,7 +110,12 @@ impl EndpointSet {
     }
 
     /// Records a health check of `endpoint`. Returns whether its health changed.
-    pub(crate) fn record_health_check(&mut self, endpoint: &Arc<Endpoint>, passed: bool, now: Instant) -> bool {
+    pub(crate) fn record_health_check(
+        &mut self,
+        endpoint: &Arc<Endpoint>,
+        passed: bool,
+        now: Instant,
+    ) -> bool {
         let Some(config) = &self.config.health else {
             return false;
         };

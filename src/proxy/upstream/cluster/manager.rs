@@ -39,9 +39,9 @@ impl Upstreams {
         let _ = self.service_addresses.set(addresses);
     }
 
-    /// Returns the upstreams that replace these after a reload to `configs`. An unchanged upstream keeps its endpoints, their
-    /// health and the workers' connections. One with TLS files does not, so that a peer that is no longer trusted loses its
-    /// connections.
+    /// Returns the upstreams for a reload to `configs`. An unchanged upstream keeps its endpoints, their health and its
+    /// connections. Upstreams with TLS files are always recreated, which closes connections to servers that are no longer
+    /// trusted.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn reconfigured(&self, configs: &[UpstreamConfig], dns: &DnsConfig, workers: usize) -> Self {
         let now = std::time::Instant::now();

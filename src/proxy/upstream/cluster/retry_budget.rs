@@ -27,7 +27,9 @@ impl RetryBudget {
         let share = in_flight.saturating_mul(u64::from(self.share_permille)) / 1000;
         let max = share.max(u64::from(self.retries_min));
         let increment = |now: u32| (u64::from(now) < max).then_some(now + 1);
-        self.active_retries.fetch_update(Relaxed, Relaxed, increment).ok()?;
+        self.active_retries
+            .fetch_update(Relaxed, Relaxed, increment)
+            .ok()?;
         Some(RetryPermit(self))
     }
 }

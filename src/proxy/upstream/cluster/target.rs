@@ -117,7 +117,7 @@ impl TargetInfo {
     }
 }
 
-/// Whether `method` defines a meaning for content (RFC 9110 §9.3), or is not known to define none.
+/// Returns whether requests with `method` are expected to have a body (RFC 9110 §9.3). Unknown methods are.
 fn expects_body(method: &Method) -> bool {
     let others = [Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS];
     !others.contains(method)

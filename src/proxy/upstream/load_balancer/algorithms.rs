@@ -30,8 +30,8 @@ impl RoundRobin {
         round_robin
     }
 
-    /// Returns a round robin for new `weights`, in which remaining endpoints keep their credit. `former` maps a new index to
-    /// the old one.
+    /// Returns a round robin for new `weights`, in which remaining endpoints keep their credit. `previous_index` maps a new
+    /// index to the old one.
     pub(crate) fn reweighted(
         &self,
         weights: &[u32],
@@ -60,8 +60,8 @@ impl RoundRobin {
     fn next_unweighted(&mut self, weights: &[u32], fits: impl Fn(usize) -> bool) -> Option<usize> {
         let first = self.cursor.checked_rem(weights.len())?;
         let mut pick_sequence = (first..weights.len()).chain(0..first);
-        let next =
-            pick_sequence.find(|&index| weights.get(index).is_some_and(|weight| *weight > 0) && fits(index))?;
+        let next = pick_sequence
+            .find(|&index| weights.get(index).is_some_and(|weight| *weight > 0) && fits(index))?;
         self.cursor = next + 1;
         Some(next)
     }
@@ -151,7 +151,10 @@ mod tests {
     fn heavy_endpoints_come_more_often_but_not_in_a_row() {
         let weights = [5, 1, 1];
         let mut round_robin = RoundRobin::new(&weights, 0);
-        assert_eq!(pick_sequence(&mut round_robin, &weights, 7), [0, 0, 1, 0, 2, 0, 0]);
+        assert_eq!(
+            pick_sequence(&mut round_robin, &weights, 7),
+            [0, 0, 1, 0, 2, 0, 0]
+        );
     }
 
     #[test]

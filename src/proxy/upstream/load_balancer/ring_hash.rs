@@ -74,7 +74,9 @@ mod tests {
     fn key_owners(endpoints: &[(String, u32)]) -> Vec<&str> {
         let ring = ring(endpoints);
         let owner = |key: u64| ring.walk(hash_bytes(&key.to_be_bytes())).next().unwrap();
-        (0..KEY_COUNT).map(|key| endpoints[owner(key)].0.as_str()).collect()
+        (0..KEY_COUNT)
+            .map(|key| endpoints[owner(key)].0.as_str())
+            .collect()
     }
 
     fn named_endpoints(weights: &[u32]) -> Vec<(String, u32)> {

@@ -166,7 +166,7 @@ impl Upstream {
         self.state.worker_counters(self.worker_index)
     }
 
-    /// Returns a random duration of up to `longest`.
+    /// Returns a random duration of up to `max`.
     pub(crate) fn jitter(&self, max: Duration) -> Duration {
         max.mul_f64(self.rng.borrow_mut().random_range(0.0..=1.0))
     }

@@ -35,8 +35,13 @@ impl ConnectPermit {
 
     async fn open(mut self) -> Result<Lease, UpstreamError> {
         let endpoint = &self.pool.endpoint;
-        let (stream, protocol) =
-            dial(&self.pool.state, endpoint.target_index, endpoint.address, self.protocol).await?;
+        let (stream, protocol) = dial(
+            &self.pool.state,
+            endpoint.target_index,
+            endpoint.address,
+            self.protocol,
+        )
+        .await?;
         let counter = self.take_open_guard();
         match protocol {
             HttpVersion::Http1 => Ok(self.lease_http1(Http1Connection::new(stream, counter))),
@@ -72,7 +77,7 @@ pub(crate) async fn connect(target: &Target, address: SocketAddr) -> Result<TcpS
 }
 
 /// Connects to `address`, an endpoint of the target at index `target`. Returns the stream and its HTTP version, which is
-/// negotiated unless `wanted` requires HTTP/1.
+/// negotiated unless `required` is HTTP/1.
 ///
 /// # Errors
 /// The endpoint is unreachable, or the TLS handshake fails.

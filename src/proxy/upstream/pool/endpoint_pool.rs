@@ -23,8 +23,8 @@ use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::{UpstreamState, WorkerCounters};
 use crate::upstream::cluster::target::{HttpVersion, TargetInfo};
 
-/// The time before the server's keep-alive timeout in which a connection is no longer reused, because a request may be in
-/// transit for that long. Capped at half of the timeout.
+/// The margin before the server's keep-alive timeout. A connection is not reused within it, because a request may be in transit
+/// for that long. Capped at half of the timeout.
 const KEEP_ALIVE_MARGIN: Duration = Duration::from_secs(1);
 
 /// One worker's connections to one endpoint.
@@ -179,7 +179,8 @@ impl Pool {
         let shared = self.http2_conns.borrow();
         let is_settled = |it: &Rc<Http2Connection>| it.has_settings.get() || it.sender.is_closed();
         let none_pending = || !self.is_opening_http2.get() && shared.iter().all(is_settled);
-        self.open_count.get() < self.connections_max && (protocol == Some(HttpVersion::Http1) || none_pending())
+        self.open_count.get() < self.connections_max
+            && (protocol == Some(HttpVersion::Http1) || none_pending())
     }
 
     /// Returns an HTTP/1 connection to the pool. `keep_alive` is the idle timeout that the server announced, if any.
@@ -203,8 +204,9 @@ impl Pool {
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
     pub(crate) fn close_idle(&self, idle_ticks_max: u32) {
         let now = self.ticks.now();
-        let keep =
-            |idle: &IdleConnection| !idle.is_unusable() && now.wrapping_sub(idle.idle_since_tick) < idle_ticks_max;
+        let keep = |idle: &IdleConnection| {
+            !idle.is_unusable() && now.wrapping_sub(idle.idle_since_tick) < idle_ticks_max
+        };
         self.idle.borrow_mut().retain(keep);
         self.http2_conns.borrow_mut().retain(|connection| {
             let is_idle = connection.active_streams.get() == 0;

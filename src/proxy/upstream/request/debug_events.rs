@@ -1,4 +1,4 @@
-//! Debug events for endpoint selection and retries. They continue those of `exchange::debug_events`, under the same rules.
+//! Debug events for endpoint selection and retries. They follow the same conventions as `exchange::debug_events`.
 
 use std::fmt::Display;
 

@@ -28,7 +28,7 @@ use super::debug_events;
 use super::replay::{RetryBody, clone_head, is_idempotent};
 use crate::protocol::body::{BodyProgress, RequestBody};
 use crate::protocol::headers::hop_by_hop::{has_connection_close, has_header};
-use crate::runtime::deferred::{Deferred, boxed, ready_now, ready_later};
+use crate::runtime::deferred::{Deferred, boxed, ready_later, ready_now};
 use crate::telemetry::metrics::Shard;
 use crate::upstream::client::message::{SendOptions, SendResult};
 use crate::upstream::cluster::retry_budget::RetryPermit;

@@ -111,7 +111,8 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
                 contents.texts.insert(path.clone(), decode(content)?);
             }
             if bytes > BYTES_MAX || seen.len() + pending.len() > DIR_ENTRIES_MAX {
-                let bound = format!("the directory has more than {DIR_ENTRIES_MAX} entries or {BYTES_MAX} bytes");
+                let bound =
+                    format!("the directory has more than {DIR_ENTRIES_MAX} entries or {BYTES_MAX} bytes");
                 return Err(io::Error::other(bound));
             }
             Ok(())

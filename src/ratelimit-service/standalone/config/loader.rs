@@ -51,7 +51,7 @@ impl Loader {
         }
     }
 
-    /// Adds the `descriptor_count` of `domain`, which `convert` decodes.
+    /// Adds the `descriptors` of `domain`, decoding each with `convert`.
     pub(crate) fn add<C>(
         &mut self,
         origin: &Origin,

@@ -7,7 +7,7 @@ use crate::model::routes::changes::{Changes, HeaderChanges, QueryChanges, Respon
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::routes::policy_settings::MODIFY_ERROR_RESPONSES;
 use crate::sections::routes::values::{
-    parse_field_text, header_template, header_value, mutable_header, mutable_request_header, query_template,
+    header_template, header_value, mutable_header, mutable_request_header, parse_field_text, query_template,
 };
 use crate::text::scalars::BadValue;
 

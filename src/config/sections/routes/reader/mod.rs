@@ -17,7 +17,7 @@ use weir_auth::AuthConfig;
 
 use super::settings as keys;
 use super::values::{
-    escaped_slashes, exact_path, parse_field_text, host_match, matched_header, method, path_prefix, pattern,
+    escaped_slashes, exact_path, host_match, matched_header, method, parse_field_text, path_prefix, pattern,
     scheme, value_pattern,
 };
 use crate::diagnostics::error::{ErrorCollector, Location};
@@ -30,7 +30,7 @@ use crate::model::routes::route::{
 };
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::text::scalars::{BadValue, boolean, fail, bool_to_on_off, sanitize_for_message};
+use crate::text::scalars::{BadValue, bool_to_on_off, boolean, fail, sanitize_for_message};
 use crate::tree::{Node, Value};
 
 /// The maximum number of matches per route, and of header or query conditions per match. Both are the limits of Gateway API.
@@ -134,7 +134,10 @@ fn parse_off(text: &str) -> Result<(), BadValue> {
     match bool_to_on_off(text) {
         "off" => Ok(()),
         _ => fail(
-            format!("invalid value `{}`: expected `off` or a mapping", sanitize_for_message(text)),
+            format!(
+                "invalid value `{}`: expected `off` or a mapping",
+                sanitize_for_message(text)
+            ),
             "",
         ),
     }

@@ -13,7 +13,7 @@ use crate::model::routes::user_agents::{AgentPattern, UserAgents};
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::routes::policy_settings as keys;
 use crate::sections::routes::values::{
-    error_status, header_name, method, mutable_header, single_line_message, origin, pattern,
+    error_status, header_name, method, mutable_header, origin, pattern, single_line_message,
 };
 use crate::sections::syntax::network;
 use crate::text::scalars::{BadValue, fail, sanitize_for_message};
@@ -163,7 +163,11 @@ impl RouteReader<'_> {
             allow,
             deny,
             status: section.value_or("status", error_status, StatusCode::FORBIDDEN),
-            message: section.value_or("message", single_line_message, "Your IP address is not allowed".to_owned()),
+            message: section.value_or(
+                "message",
+                single_line_message,
+                "Your IP address is not allowed".to_owned(),
+            ),
         })
     }
 
@@ -199,7 +203,10 @@ impl RouteReader<'_> {
 
 fn user_agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
     AgentPattern::try_new(text).or_else(|error| {
-        let problem = format!("invalid regular expression `{}`: {error}", sanitize_for_message(text));
+        let problem = format!(
+            "invalid regular expression `{}`: {error}",
+            sanitize_for_message(text)
+        );
         fail(problem, "")
     })
 }

@@ -179,7 +179,10 @@ impl Scenario {
             } else {
                 actions.extend(newer.map(hear));
             }
-            if state.removals < self.removals_max && state.replicas[owner].has_booted && !state.is_running(owner) {
+            if state.removals < self.removals_max
+                && state.replicas[owner].has_booted
+                && !state.is_running(owner)
+            {
                 actions.push(Action::Forget { replica, gone: owner });
             }
         }
@@ -226,7 +229,9 @@ impl Model for Scenario {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        let ids: Vec<_> = (0..self.initial_members).map(|replica| self.id(replica, 0)).collect();
+        let ids: Vec<_> = (0..self.initial_members)
+            .map(|replica| self.id(replica, 0))
+            .collect();
         let mut starts = vec![Vec::new()];
         for _ in 0..self.initial_members {
             let longer = |ahead: &Vec<u64>| {
@@ -345,8 +350,9 @@ impl Model for Scenario {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(SAFETY_PROPERTY, |_, state: &State| {
-                let within =
-                    |(_, sums): &(usize, [u64; 3])| sums.iter().zip(LIMIT_KEY_PAIRS).all(|(s, (l, _))| *s <= l);
+                let within = |(_, sums): &(usize, [u64; 3])| {
+                    sums.iter().zip(LIMIT_KEY_PAIRS).all(|(s, (l, _))| *s <= l)
+                };
                 state.shares_by_window.values().all(within)
             }),
             Property::sometimes(

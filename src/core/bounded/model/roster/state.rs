@@ -101,7 +101,11 @@ impl State {
     /// Drops data that no later step can observe, so that equivalent states compare equal.
     pub(super) fn canonicalize(&mut self, scenario: &Scenario) {
         let now = self.now;
-        let length = if scenario.allows_late_shares { scenario.window } else { 0 };
+        let length = if scenario.allows_late_shares {
+            scenario.window
+        } else {
+            0
+        };
         self.shares_by_window.retain(|start, _| now <= start + length);
         for owner in 0..self.replicas.len() {
             let may_hear = |replica: &usize| {
@@ -118,7 +122,8 @@ impl State {
             let useless =
                 |record: &RosterRecord| record.version <= least.unwrap_or(last) && record.version != last;
             if self.replicas[owner].published_records.iter().any(useless) {
-                self.replicas[owner].change(|state| state.published_records.retain(|record| !useless(record)));
+                self.replicas[owner]
+                    .change(|state| state.published_records.retain(|record| !useless(record)));
             }
         }
     }

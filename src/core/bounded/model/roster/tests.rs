@@ -217,7 +217,13 @@ fn after_faults_end_every_live_node_shares_again_within_three_windows() {
             "{name}: {shared} healed, worst {worst}"
         );
     };
-    heals("join, leave, heal", Scenario { departures_max: 1, ..join() });
+    heals(
+        "join, leave, heal",
+        Scenario {
+            departures_max: 1,
+            ..join()
+        },
+    );
     heals("restart, heal", restart());
     heals(
         "founding, heal",

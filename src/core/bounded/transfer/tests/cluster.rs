@@ -317,7 +317,10 @@ impl<'a> TestCluster<'a> {
 
     /// Returns the token requests that all nodes have sent.
     pub(crate) fn token_requests(&self) -> u64 {
-        let token_requests = self.nodes.iter().map(|node| node.replication.transfer_stats().asks);
+        let token_requests = self
+            .nodes
+            .iter()
+            .map(|node| node.replication.transfer_stats().asks);
         token_requests.sum()
     }
 

@@ -110,7 +110,9 @@ fn few_requests_wait_where_the_limit_is_large_against_the_cluster() {
             cluster.assign_all_shares();
             send_load(&mut cluster, &at, (3 * limit, 1), 1);
             assert_eq!(cluster.admitted(1), limit, "{:?}", cluster.request_counts);
-            let waited = cluster.request_counts.waited - cluster.request_counts.exhausted - cluster.request_counts.timed_out;
+            let waited = cluster.request_counts.waited
+                - cluster.request_counts.exhausted
+                - cluster.request_counts.timed_out;
             assert!(
                 waited * 20 <= limit,
                 "{waited} of {limit} waited: {:?}",
@@ -206,7 +208,10 @@ fn a_partition_keeps_the_rights_of_each_side_there_and_gives_them_back_when_it_h
     cluster.cut_links = vec![(0, 2), (2, 0), (1, 2), (2, 1)];
     send_load(&mut cluster, &[0], (100, 1), 1);
     assert_eq!(cluster.admitted(1), 20, "{:?}", cluster.request_counts);
-    assert!(cluster.request_counts.timed_out > 0, "what the third has is not known");
+    assert!(
+        cluster.request_counts.timed_out > 0,
+        "what the third has is not known"
+    );
     cluster.cut_links.clear();
     cluster.run(100);
     send_load(&mut cluster, &[0], (100, 1), 1);
@@ -225,7 +230,10 @@ fn the_last_live_node_detects_exhaustion() {
     assert_eq!((cluster.admitted(1), timed_out), (5, 5));
     cluster.announce_members();
     send_load(&mut cluster, &[0], (10, 1), 1);
-    assert_eq!((cluster.admitted(1), cluster.request_counts.timed_out), (5, timed_out));
+    assert_eq!(
+        (cluster.admitted(1), cluster.request_counts.timed_out),
+        (5, timed_out)
+    );
     assert!(cluster.request_counts.denied >= 9, "{:?}", cluster.request_counts);
 }
 
@@ -342,7 +350,10 @@ fn a_leaver_grants_nothing_and_asks_nobody() {
     assert_eq!(cluster.admitted(1), 20);
     let stats = cluster.nodes[1].replication.transfer_stats();
     assert_eq!((stats.granted, stats.asks), (0, 0));
-    assert_eq!(cluster.request_counts.timed_out, 0, "nobody waits for what cannot come");
+    assert_eq!(
+        cluster.request_counts.timed_out, 0,
+        "nobody waits for what cannot come"
+    );
 }
 
 #[test]

@@ -52,13 +52,21 @@ impl LedgerEntry {
             // A slow node can start several terms before it reads that its costs are charged.
             let repeats = (report.used, report.charged) == (self.report.used, self.report.charged);
             let is_charged = repeats && report.idle_millis >= IDLE_MILLIS_MAX && self.report.term > 0;
-            self.charged_tokens = if is_charged { self.charged_tokens } else { report.charged };
+            self.charged_tokens = if is_charged {
+                self.charged_tokens
+            } else {
+                report.charged
+            };
             (self.granted, self.overdue_demand, self.refunded) = (0, 0, report.refunds.refunded);
         }
         self.report = *report;
         self.granted = self.granted.max(report.granted);
         self.overdue_demand = self.overdue_demand.min(self.unmet_demand());
-        (self.needs_reply, self.is_account_closed, self.may_hold_implicit_lease) = (report.term > 0, false, false);
+        (
+            self.needs_reply,
+            self.is_account_closed,
+            self.may_hold_implicit_lease,
+        ) = (report.term > 0, false, false);
     }
 
     /// Applies the new holds and final costs of the node to a bucket. The ledger then refunds the holds that are no longer open.

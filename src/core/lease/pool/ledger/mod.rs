@@ -77,7 +77,9 @@ impl PoolLedger {
     /// Marks all reports as stale, because another arbiter may have served this key since.
     pub(crate) fn take_over(&mut self) {
         self.had_other_arbiter = true;
-        self.entries.iter_mut().for_each(|entry| entry.is_report_stale = true);
+        self.entries
+            .iter_mut()
+            .for_each(|entry| entry.is_report_stale = true);
         if self.round.take().is_some() {
             self.entries.iter_mut().for_each(|entry| entry.overdue_demand = 0);
         }
@@ -101,7 +103,8 @@ impl PoolLedger {
         entry.reported_at = now.monotonic;
         entry.spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
         // The register can lack the last costs under the previous arbiter. Later reports only repeat this ledger's level.
-        if std::mem::take(&mut entry.is_report_stale) && self.had_other_arbiter && report.shape == self.shape {
+        if std::mem::take(&mut entry.is_report_stale) && self.had_other_arbiter && report.shape == self.shape
+        {
             // The previous arbiter has used the refill since then for the costs of other nodes.
             entry.spent_at = now.wall;
             let uncharged = report.spent().wrapping_sub(report.charged).max(0).cast_unsigned();
@@ -128,7 +131,10 @@ impl PoolLedger {
     ) -> Option<Duration> {
         // A single lagging node is normally the previous arbiter, whose standby knows its slots. Several must be polled.
         let lagging = view.cluster.lagging;
-        if !self.shape.is_bucket() && lagging.len() > 1 && lagging.iter().any(|node| self.has_unknown_usage(*node)) {
+        if !self.shape.is_bucket()
+            && lagging.len() > 1
+            && lagging.iter().any(|node| self.has_unknown_usage(*node))
+        {
             view.cluster.lagging = &[];
         }
         self.update_balance(view.cluster, now.wall);
@@ -175,8 +181,8 @@ impl PoolLedger {
         self.balance.refill(shape, queued, now);
     }
 
-    /// Marks the nodes without a recent report, but only those that the next round waits for, so their assumed lease causes no
-    /// denial.
+    /// Marks the nodes that have not reported recently as possibly holding an implicit lease. Only nodes that the next recall
+    /// round waits for are marked, so the assumed lease causes no denial.
     fn mark_quiet_nodes(&mut self, cluster: Cluster<'_>, now: Duration) {
         if self.round.is_some() {
             return;
@@ -263,7 +269,8 @@ impl PoolLedger {
         }
     }
 
-    /// Serves the waiting requests from `unleased`, round robin by node, starting with those from before the recall round.
+    /// Serves the waiting requests from the `free` slots or tokens, round robin by node, starting with those from before the
+    /// recall round.
     fn serve(&mut self, free: &mut u64, is_final: bool, cluster: Cluster<'_>) {
         for is_overdue in [true, false] {
             let mut skipped = 0;
@@ -347,15 +354,18 @@ impl PoolLedger {
             let wait = self.balance.wait_time(self.shape, tokens);
             now + wait.max(Duration::from_millis(1))
         });
-        let audit = self.next_holder_poll().filter(|_| self.round.is_none() && !wants_round);
+        let audit = self
+            .next_holder_poll()
+            .filter(|_| self.round.is_none() && !wants_round);
         let timers = [self.round_timeout(wants_round), refill, audit];
         timers.into_iter().flatten().min()
     }
 
     /// Returns when to poll the nodes that have holds or may have slots. The ledger lasts while there are any.
     fn next_holder_poll(&self) -> Option<Duration> {
-        let may_have_slots =
-            |entry: &LedgerEntry| !self.shape.is_bucket() && !entry.is_account_closed && entry.report.term > 0;
+        let may_have_slots = |entry: &LedgerEntry| {
+            !self.shape.is_bucket() && !entry.is_account_closed && entry.report.term > 0
+        };
         let entries = self.entries.iter();
         let open = entries.filter(|entry| entry.holds > 0 || may_have_slots(entry));
         let oldest = open.map(|entry| entry.reported_at).min()?;

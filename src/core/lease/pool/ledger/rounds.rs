@@ -14,7 +14,7 @@ use crate::lease::peers::cluster::Cluster;
 use crate::lease::peers::link::backoff;
 use crate::lease::pool::message::PoolRecall;
 
-/// Bounds the messages that a flood of denied requests causes on a fast network.
+/// The minimum interval between recall rounds. It bounds the messages that a flood of denied requests causes on a fast network.
 const RECALL_ROUND_INTERVAL: Duration = Duration::from_millis(4);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -41,13 +41,21 @@ impl PoolLedger {
     }
 
     pub(super) fn has_unused_leases(&self, cluster: Cluster<'_>) -> bool {
-        cluster.responsive().any(|node| self.unused_lease_of(node, cluster) > 0)
+        cluster
+            .responsive()
+            .any(|node| self.unused_lease_of(node, cluster) > 0)
     }
 
-    pub(super) fn needs_recall_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
+    pub(super) fn needs_recall_round(
+        &self,
+        cluster: Cluster<'_>,
+        is_overcommitted: bool,
+        now: Duration,
+    ) -> bool {
         let is_short = !self.waiting_nodes.is_empty() || is_overcommitted;
         let has_stale_slots = !self.shape.is_bucket()
-            && (is_short && !self.has_finished_recall || self.entries.iter().any(LedgerEntry::needs_decision));
+            && (is_short && !self.has_finished_recall
+                || self.entries.iter().any(LedgerEntry::needs_decision));
         self.round.is_none()
             && (has_stale_slots
                 || self.next_holder_poll().is_some_and(|at| at <= now)

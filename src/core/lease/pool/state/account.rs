@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::{Pool, ReportUrgency, PoolSharing};
+use super::{Pool, PoolSharing, ReportUrgency};
 use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolGrant, PoolReport};
 use crate::lease::window::size;
 
@@ -48,7 +48,9 @@ impl PoolAccount {
 
     /// Takes back slots that requests have released. Returns false if they go to the arbiter instead.
     pub(super) fn release(&mut self, slots: u64) -> bool {
-        self.unused = self.unused.saturating_add(if self.may_keep_unused { slots } else { 0 });
+        self.unused = self
+            .unused
+            .saturating_add(if self.may_keep_unused { slots } else { 0 });
         self.may_keep_unused
     }
 }
@@ -127,7 +129,12 @@ impl Pool {
             account.term = serial;
         }
         account.sent_serial = serial;
-        let (term, round, unused, granted) = (account.term, account.recall_round, account.unused, account.granted);
+        let (term, round, unused, granted) = (
+            account.term,
+            account.recall_round,
+            account.unused,
+            account.granted,
+        );
         self.report_urgency = ReportUrgency::Never;
         PoolReport {
             shape: self.shape,
@@ -197,7 +204,12 @@ impl Pool {
         if is_bucket && is_newest {
             // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
             let returned = self.waiters.cost() * u64::from(self.waiters.has_mixed_costs());
-            let uncharged = self.spent().wrapping_sub(self.charged_tokens).max(0).cast_unsigned() + returned;
+            let uncharged = self
+                .spent()
+                .wrapping_sub(self.charged_tokens)
+                .max(0)
+                .cast_unsigned()
+                + returned;
             let others = grant
                 .used_by_others
                 .saturating_sub(self.shape.refill_nanos(uncharged));
@@ -219,7 +231,11 @@ impl Pool {
         if self.waiters.len() > 0 && (has_new_head || has_denied || grant.denied_before > 0) {
             self.schedule_report(ReportUrgency::Now);
         }
-        if self.account.as_ref().is_some_and(|account| !account.may_keep_unused) {
+        if self
+            .account
+            .as_ref()
+            .is_some_and(|account| !account.may_keep_unused)
+        {
             self.cap_unused_lease(0);
         }
         if is_closed && self.report_urgency == ReportUrgency::Never && !self.is_in_use() {

@@ -151,7 +151,11 @@ impl Pool {
 
     /// Returns the slots in use, or the tokens that the arbiter's level does not include.
     pub(crate) fn uncharged_usage(&self) -> u64 {
-        let charged = if self.shape.is_bucket() { self.charged_tokens } else { 0 };
+        let charged = if self.shape.is_bucket() {
+            self.charged_tokens
+        } else {
+            0
+        };
         u64::try_from(self.used.wrapping_sub(charged)).unwrap_or(0)
     }
 
@@ -278,7 +282,7 @@ impl Pool {
         self.serve_waiters(sharing, self.last_spent_at);
     }
 
-    /// Replaces the hold of `slots_used` tokens by the final `cost`.
+    /// Replaces a hold of `held` tokens by the final `cost`.
     pub(crate) fn settle(&mut self, held: u64, cost: u64, sharing: PoolSharing) {
         // A full table can have dropped the pool that had the hold.
         let held = held.min(self.refunds.pending);

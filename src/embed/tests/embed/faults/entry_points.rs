@@ -199,7 +199,13 @@ impl NodeSpec {
         }
     }
 
-    fn configure_gateway(&self, command: &mut Command, directory: &Path, listen: SocketAddr, upstream: SocketAddr) {
+    fn configure_gateway(
+        &self,
+        command: &mut Command,
+        directory: &Path,
+        listen: SocketAddr,
+        upstream: SocketAddr,
+    ) {
         let mut config = json!({
             "listen": [listen],
             "upstreams": [{"name": "app", "targets": [format!("http://{upstream}")]}],

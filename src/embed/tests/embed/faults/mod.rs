@@ -1,4 +1,5 @@
-//! One table of faults, run against every entry point. Each must report the fault in the same way.
+//! Runs one table of faults against the proxy, the rate limit services and the embedded limiter. Each must report a fault in
+//! the same way.
 //!
 //! These tests are in this crate because it is the only one whose tests can run both embedded nodes and `weir` processes.
 
@@ -14,7 +15,8 @@ use futures_util::future::join_all;
 use crate::generate_key;
 use entry_points::{EntryPoint, Member, NodeSpec};
 
-/// Each row names a fault, which is a function below, and the problem code or its prefix that the returned node must report.
+/// Generates a test for each row: a function that sets up a fault, and the problem code (or its prefix) that the first node
+/// must report.
 macro_rules! faults {
     ($($fault:ident => $code:literal,)*) => {
         mod is_reported {
@@ -65,7 +67,7 @@ impl Scenario {
         scenario
     }
 
-    /// Also waits until all nodes see each other.
+    /// Starts the nodes like `start`, and waits until all of them see each other.
     async fn start_connected(
         specs: impl IntoIterator<Item = NodeSpec, IntoIter: DoubleEndedIterator>,
     ) -> Self {
@@ -77,7 +79,7 @@ impl Scenario {
     }
 }
 
-/// Two nodes on each side, so that none of them is alone.
+/// Partitions the cluster with two nodes on each side, so that no node is alone.
 async fn partition(entry: EntryPoint) -> Scenario {
     let scenario = Scenario::start_connected(["a", "b", "c", "d"].map(|id| entry.node(id))).await;
     scenario

@@ -17,7 +17,7 @@ const EXTRA_HEADER_CAPACITY: usize = 12;
 /// Bytes of a status line before the reason phrase: `HTTP/1.1 200 `.
 const REASON_OFFSET: usize = 13;
 
-/// Writes the head of `request`, except for the final empty line and any headers named `unfit`.
+/// Writes the head of `request`, except for the final empty line and any headers named `omitted`.
 pub(super) fn write<B>(request: &Request<B>, omitted: &HeaderName, text: &mut Vec<u8>) {
     let (method, target) = (request.method().as_str(), request.uri());
     text.extend_from_slice(method.as_bytes());

@@ -104,7 +104,12 @@ impl Http1Connection {
         let mut shared = self.0.borrow_mut();
         shared.begin_request();
         Exchange {
-            upload: Some(Upload::begin(head, &options.header_lines, body, &mut shared.unsent)),
+            upload: Some(Upload::begin(
+                head,
+                &options.header_lines,
+                body,
+                &mut shared.unsent,
+            )),
             is_head: head.method() == Method::HEAD,
             interim_responder: options.interim_responder.clone(),
             header_lines: options.allows_raw_lines.then(HeaderLines::new),

@@ -103,7 +103,7 @@ impl SharedIo {
         self.has_write_failed
     }
 
-    /// Writes all that is unsent.
+    /// Writes all buffered bytes to the server.
     ///
     /// A server may answer before it has the whole request, and close (RFC 9112 §9.5, §9.6). A failed write is therefore not an
     /// error: the rest of the request is discarded, and reading finds the response or the failure.

@@ -81,7 +81,13 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
         recv_bodies: Rc::clone(&recv_bodies),
         keepalive,
     };
-    Ok((Sender { requests, recv_bodies }, driver))
+    Ok((
+        Sender {
+            requests,
+            recv_bodies,
+        },
+        driver,
+    ))
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {

@@ -24,7 +24,7 @@ impl SilenceTimer {
         }
     }
 
-    /// Whether the server has sent nothing for `longest` since a request.
+    /// Returns whether the server has sent nothing for `limit` since a request.
     pub(crate) fn exceeds(&self, limit: Duration) -> bool {
         self.0.get().is_some_and(|since| since.elapsed() >= limit)
     }
