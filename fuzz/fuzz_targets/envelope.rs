@@ -8,7 +8,7 @@ use libfuzzer_sys::fuzz_target;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use weir_cluster::crypto::keyring::Keyring;
-use weir_cluster::crypto::seal::{Envelope, OpenError};
+use weir_cluster::crypto::seal::{Envelope, DecryptError};
 
 /// 32 bytes of 7, then 32 bytes of 8: the second only opens.
 const RING: &str =
@@ -42,7 +42,7 @@ fn open_hostile(envelope: &Envelope, datagram: &[u8]) {
     };
     match opened {
         Ok(length) => assert_eq!(length + least, datagram.len()),
-        Err(OpenError::UnknownVersion(version)) => {
+        Err(DecryptError::UnknownVersion(version)) => {
             assert_eq!(datagram.first(), Some(&version));
             assert!(version > 1);
         }

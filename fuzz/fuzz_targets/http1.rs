@@ -5,7 +5,7 @@
 
 use bytes::{Buf as _, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use weir_proxy::http1::{Decoder, Limits, Places, RequestScanner, ResponseScanner, Step, Stop, TakenHead};
+use weir_proxy::http1::{Decoder, Limits, FieldSpans, RequestScanner, ResponseScanner, ScanResult, StopReason, ParsedHead};
 
 const LIMITS: Limits = Limits {
     request_line_bytes_max: 1024,
@@ -25,7 +25,7 @@ fuzz_target!(|bytes: &[u8]| {
     let (split, split_stop) = request(&pieces);
     match (whole_stop, split_stop) {
         // A body that is bad from the start takes its head along, if that has not passed yet.
-        (Stop::Refused(_), Stop::Broken(_)) => assert!(split.starts_with(&whole)),
+        (StopReason::Refused(_), StopReason::Broken(_)) => assert!(split.starts_with(&whole)),
         _ => {
             assert_eq!(whole, split);
             assert_eq!(kind(whole_stop), kind(split_stop));
@@ -42,28 +42,28 @@ fuzz_target!(|bytes: &[u8]| {
     }
 });
 
-fn kind(stop: Stop) -> std::mem::Discriminant<Stop> {
+fn kind(stop: StopReason) -> std::mem::Discriminant<StopReason> {
     std::mem::discriminant(&stop)
 }
 
-fn request(pieces: &[&[u8]]) -> (Vec<u8>, Stop) {
+fn request(pieces: &[&[u8]]) -> (Vec<u8>, StopReason) {
     let mut scanner = RequestScanner::new(LIMITS);
     passed(|bytes| scanner.scan(bytes), pieces)
 }
 
-fn response(pieces: &[&[u8]], is_head: bool) -> (Vec<u8>, Stop) {
+fn response(pieces: &[&[u8]], is_head: bool) -> (Vec<u8>, StopReason) {
     let mut scanner = ResponseScanner::new(LIMITS);
     scanner.ask(is_head);
     passed(|bytes| scanner.scan(bytes), pieces)
 }
 
-fn passed(mut scan: impl FnMut(&[u8]) -> Step, pieces: &[&[u8]]) -> (Vec<u8>, Stop) {
-    let (mut held, mut passed, mut stop) = (Vec::new(), Vec::new(), Stop::More);
+fn passed(mut scan: impl FnMut(&[u8]) -> ScanResult, pieces: &[&[u8]]) -> (Vec<u8>, StopReason) {
+    let (mut held, mut passed, mut stop) = (Vec::new(), Vec::new(), StopReason::More);
     for piece in pieces {
         held.extend_from_slice(piece);
         let step = scan(&held);
         passed.extend(held.drain(..step.pass));
-        assert!(held.len() <= LIMITS.head_bytes_max + piece.len() || step.stop != Stop::More);
+        assert!(held.len() <= LIMITS.head_bytes_max + piece.len() || step.stop != StopReason::More);
         stop = step.stop;
     }
     (passed, stop)
@@ -101,8 +101,8 @@ fn assert_is_taken_alike(passed: &[u8]) {
         request
             .parse(&passed[passed.len() - unread.len()..])
             .expect("it has passed");
-        let (mut places, mut map) = (Places::new(), http::HeaderMap::new());
-        let head = TakenHead::take(&mut unread, &mut places).expect("heads pass whole");
+        let (mut places, mut map) = (FieldSpans::new(), http::HeaderMap::new());
+        let head = ParsedHead::take(&mut unread, &mut places).expect("heads pass whole");
         head.fill(&mut map, 0).expect("it is within the limits");
         assert_eq!(map.len(), request.headers.len());
         for field in request.headers {

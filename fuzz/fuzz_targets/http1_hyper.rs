@@ -197,8 +197,8 @@ impl<'a> Input<'a> {
             {
                 message.add(frame);
             }
-            assert_eq!(predicted, Ok(body.is_over()));
-            if body.is_over() {
+            assert_eq!(predicted, Ok(body.is_done()));
+            if body.is_done() {
                 return Ok(message);
             }
             if let Err(end) = self.fill() {

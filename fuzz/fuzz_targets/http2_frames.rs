@@ -8,7 +8,7 @@ mod frame_meter;
 #[path = "../../src/proxy/downstream/http2/open_streams.rs"]
 mod open_streams;
 
-use frame_meter::{Fault, FrameMeter};
+use frame_meter::{FrameViolation, FrameMeter};
 use libfuzzer_sys::fuzz_target;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -33,7 +33,7 @@ fuzz_target!(|bytes: &[u8]| {
 
 #[derive(Debug, PartialEq)]
 struct Outcome {
-    fault: Option<Fault>,
+    fault: Option<FrameViolation>,
     spent: u32,
     opened: u32,
 }
@@ -41,10 +41,10 @@ struct Outcome {
 /// Returns the number of bytes that pass in reads of `size` bytes.
 fn meter(input: &[u8], size: usize, left: u32, sent: u32) -> (usize, Outcome) {
     let (mut meter, mut spent) = (FrameMeter::new(), CONTROL_MAX - left);
-    meter.sent_data(sent);
+    meter.record_data_frames(sent);
     let mut passed = 0;
     let fault = input.chunks(size).find_map(|piece| {
-        let (pass, result) = meter.read(piece, &mut spent);
+        let (pass, result) = meter.inspect(piece, &mut spent);
         passed += pass;
         result.err()
     });

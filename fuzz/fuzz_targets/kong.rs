@@ -3,16 +3,16 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir_config::{Config, Layer, SecretSources, Surroundings};
-use weir_kong::{Policies, convert};
+use weir_config::{Config, Layer, SecretSources, HostInfo};
+use weir_kong::{PolicyMapping, convert};
 
 fuzz_target!(|text: &str| {
-    let Ok(conversion) = convert("kong.yml", text, Policies::Followed) else {
+    let Ok(conversion) = convert("kong.yml", text, PolicyMapping::Followed) else {
         return;
     };
-    let here = Surroundings {
+    let here = HostInfo {
         host_name: Some("a".to_owned()),
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
     let run = Config::resolve(conversion.layer, &here).expect("it was checked");
     let yaml = format!("node_id: a\n{}", conversion.yaml);
@@ -23,6 +23,6 @@ fuzz_target!(|text: &str| {
     };
     layer.expand_secrets(&["w.yaml"], sources, |_| false);
     let read =
-        Config::resolve(layer, &Surroundings::default()).unwrap_or_else(|errors| panic!("{yaml}\n{errors}"));
+        Config::resolve(layer, &HostInfo::default()).unwrap_or_else(|errors| panic!("{yaml}\n{errors}"));
     assert_eq!(read, run, "{yaml}");
 });

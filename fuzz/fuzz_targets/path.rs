@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use libfuzzer_sys::fuzz_target;
-use weir_config::request::path::{EscapedSlashes, PathError, RequestPath, Written, normalize};
+use weir_config::request::path::{EscapedSlashes, PathError, RequestPath, RawPath, normalize};
 
 fuzz_target!(|path: &str| {
     let strict = normalize(path, EscapedSlashes::Refuse);
@@ -23,7 +23,7 @@ fuzz_target!(|path: &str| {
         assert_eq!(matches!(normal, Cow::Borrowed(_)), *normal == *path);
         assert!(normal.len() <= path.len());
         assert_eq!(decoded(&normal), resolved(path), "{path} became {normal}");
-        let written = Written::new(path);
+        let written = RawPath::new(path);
         assert_eq!(
             normalize(written.as_str(), EscapedSlashes::Pass).as_deref(),
             Ok(&*normal)

@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir_proxy::proxy_protocol::{HEADER_BYTES_MAX, Progress, parse};
+use weir_proxy::proxy_protocol::{HEADER_BYTES_MAX, ParseStatus, parse};
 
 fuzz_target!(|bytes: &[u8]| {
     let bytes = &bytes[..bytes.len().min(2 * HEADER_BYTES_MAX)];
@@ -11,17 +11,17 @@ fuzz_target!(|bytes: &[u8]| {
     for end in 0..=bytes.len() {
         let part = parse(&bytes[..end]);
         match whole {
-            Ok(Progress::Complete { length, .. }) if end >= length => assert_eq!(part, whole),
-            Ok(_) => assert_eq!(part, Ok(Progress::Partial)),
+            Ok(ParseStatus::Complete { length, .. }) if end >= length => assert_eq!(part, whole),
+            Ok(_) => assert_eq!(part, Ok(ParseStatus::Partial)),
             Err(error) => {
                 let _ = error.to_string();
-                assert!(part == whole || part == Ok(Progress::Partial));
+                assert!(part == whole || part == Ok(ParseStatus::Partial));
             }
         }
     }
     match whole {
-        Ok(Progress::Complete { length, .. }) => assert!(length <= HEADER_BYTES_MAX && length <= bytes.len()),
-        Ok(Progress::Partial) => assert!(bytes.len() < HEADER_BYTES_MAX),
+        Ok(ParseStatus::Complete { length, .. }) => assert!(length <= HEADER_BYTES_MAX && length <= bytes.len()),
+        Ok(ParseStatus::Partial) => assert!(bytes.len() < HEADER_BYTES_MAX),
         Err(_) => {}
     }
 });

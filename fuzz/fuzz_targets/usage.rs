@@ -8,7 +8,7 @@ mod reference;
 use libfuzzer_sys::fuzz_target;
 use weir_fuzz::{Counting, live_bytes};
 use weir_proxy::usage::{
-    Call, CallError, Field, Iteration, Observed, Position, Scanner, ShortText, UsageFilter,
+    LlmRequest, LlmRequestError, UsageField, Iteration, ObservedUsage, Position, UsageScanner, ShortText, UsageFilter,
 };
 
 #[global_allocator]
@@ -18,7 +18,7 @@ fuzz_target!(|body: &[u8]| {
     reference::assert_request_agreement(body);
 
     let before = live_bytes();
-    let mut scanner = Scanner::default();
+    let mut scanner = UsageScanner::default();
     scanner.feed(body);
     assert!(live_bytes() - before <= 32 << 10);
     let whole = scanner.observed();

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use weir_core::bounded::{Answer, Ask, replica_hash};
+use weir_core::bounded::{TokenReply, TokenRequest, replica_hash};
 use weir_core::gossip::codec;
 use weir_core::gossip::codec::{
-    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_MAX, Grant, Interval, Received,
+    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_MAX, Grant, Interval, ReceivedInterval,
     Transfer, TransferKind,
 };
 use weir_core::replica::{Generation, ReplicaId};
@@ -150,10 +150,10 @@ fn interval(u: &mut Unstructured<'_>) -> Result<Interval> {
     Ok(Interval { after, to })
 }
 
-fn stretch(u: &mut Unstructured<'_>) -> Result<Received> {
+fn stretch(u: &mut Unstructured<'_>) -> Result<ReceivedInterval> {
     let interval = interval(u)?;
     let later = u64::from(u.arbitrary::<u8>()?.saturating_sub(128));
-    Ok(Received {
+    Ok(ReceivedInterval {
         interval,
         complete_at: interval.to.saturating_add(later),
     })
@@ -186,13 +186,13 @@ fn transfers(u: &mut Unstructured<'_>, peers: &Peers, wall: UnixMillis) -> Resul
     let transfers = (0..count).map(|_| {
         let kind = if u.arbitrary()? {
             let (held, more) = (version(u)?.min(COUNT_MAX), version(u)?);
-            TransferKind::Ask(Ask {
+            TransferKind::Ask(TokenRequest {
                 held,
                 target: held.saturating_add(more).min(COUNT_MAX),
                 need: version(u)?.min(COUNT_MAX),
             })
         } else {
-            TransferKind::Answer(Answer {
+            TransferKind::Answer(TokenReply {
                 granted: version(u)?.min(COUNT_MAX),
                 empty: u.arbitrary()?,
             })
