@@ -20,7 +20,7 @@
 //! # }
 //! ```
 //!
-//! The modules of earlier releases, such as `limit` and `replication`, remain public but are hidden here. Note that
+//! The modules of earlier releases, such as `limit` and `core`, remain public but are hidden here. Note that
 //! `limit::Limiter::check` has no burst protection.
 
 // Every export is listed by name, so that a new item of an internal crate does not become public. `tests/released` enforces this.

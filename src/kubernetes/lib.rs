@@ -13,7 +13,7 @@
 //! - `validation`: confines each configuration error to its object.
 //! - `route_model`: the intermediate form of all routes.
 //! - `kong`: Kong's plugins, consumers and annotations.
-//! - `default_group`: Gateways, listeners, `HTTPRoute`s and `GRPCRoute`s.
+//! - `gateway_api`: Gateways, listeners, `HTTPRoute`s and `GRPCRoute`s.
 //! - `route_table`: orders the attached routes into the proxy's route table.
 //! - `limit_policy`: `LimitPolicy` objects as rate limit rules.
 //! - `ingress`: Ingresses, with the annotations of ingress-nginx.

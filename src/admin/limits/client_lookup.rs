@@ -132,7 +132,7 @@ fn candidate_keys(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHa
     all.into_iter().map(of_family).collect()
 }
 
-/// Fetches the peers' requests in flight and bucket levels for `candidates`, and adds them to `survey`.
+/// Fetches the peers' requests in flight and bucket levels for `candidate_keys`, and adds them to `survey`.
 async fn add_peer_loads(node: &dyn Node, survey: &mut Survey, candidate_keys: &[CandidateKeys]) {
     let rules = node.limiter().rules();
     let families = RuleFamily::all(&rules);

@@ -155,7 +155,7 @@ fn source_rows(
     source_rows
 }
 
-/// Adjusts the hits of `parts`, the rows of one client and period, so that no hit is counted twice. `counts` yields their
+/// Adjusts the hits of `source_rows`, the rows of one client and period, so that no hit is counted twice. `counts` yields their
 /// per-replica counts.
 fn deduplicate_hits(source_rows: &mut [SourceRow], counts: &mut impl Iterator<Item = RowCounts>) {
     let mut by_replica = BTreeMap::<_, [Vec<(usize, u64)>; 2]>::new();

@@ -294,7 +294,7 @@ impl ReplayGuard {
         })
     }
 
-    /// Marks `incarnation` as verified, so that each of its sequence numbers above `sequence_floor` is accepted once.
+    /// Marks `incarnation` as verified, so that each of its sequence numbers above `recent_after` is accepted once.
     fn mark_verified(&mut self, incarnation: IncarnationId, recent_after: u64, now: Duration) {
         self.challenges.retain(|sent| sent.incarnation != incarnation);
         if !self.senders.contains_key(&incarnation) {

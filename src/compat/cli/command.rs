@@ -97,8 +97,8 @@ macro_rules! convert_commands {
                     current::Command::Check(args) => Self::Check(Box::new(CheckArgs::from_current(*args)?)),
                     current::Command::Limits(args) => Self::Limits(LimitsArgs::from_current(args)?),
                     $($(#[$condition])? current::Command::$variant(args) => Self::$variant(args),)*
-                    current::Command::Usage(_) => return Err(unsupported("weir usage")),
-                    current::Command::Ratelimit(_) => return Err(unsupported("weir ratelimit")),
+                    current::Command::Usage(_) => return Err(unsupported_error("weir usage")),
+                    current::Command::Ratelimit(_) => return Err(unsupported_error("weir ratelimit")),
                 })
             }
         }

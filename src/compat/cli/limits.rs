@@ -69,13 +69,13 @@ macro_rules! limits_command {
             fn from_current(command: current::LimitsCommand) -> Result<Self, Error> {
                 match command {
                     current::LimitsCommand::Set { only, .. } | current::LimitsCommand::Unset { only, .. }
-                        if only != current::ClientArgs::default() => Err(unsupported("--client")),
-                    current::LimitsCommand::Set { windows, .. } if windows.iter().any(|text| text.contains('$')) => Err(unsupported("a limit in dollars")),
+                        if only != current::ClientArgs::default() => Err(unsupported_error("--client")),
+                    current::LimitsCommand::Set { windows, .. } if windows.iter().any(|text| text.contains('$')) => Err(unsupported_error("a limit in dollars")),
                     $(current::LimitsCommand::$variant $({ $($field,)* $($added: _)? })? => Ok(Self::$variant $({ $($field: $field.convert()),* })?),)*
-                    current::LimitsCommand::Ban { .. } => Err(unsupported("weir limits ban")),
-                    current::LimitsCommand::Clients { .. } => Err(unsupported("weir limits clients")),
-                    current::LimitsCommand::Bans { .. } => Err(unsupported("weir limits bans")),
-                    current::LimitsCommand::Unban { .. } => Err(unsupported("weir limits unban")),
+                    current::LimitsCommand::Ban { .. } => Err(unsupported_error("weir limits ban")),
+                    current::LimitsCommand::Clients { .. } => Err(unsupported_error("weir limits clients")),
+                    current::LimitsCommand::Bans { .. } => Err(unsupported_error("weir limits bans")),
+                    current::LimitsCommand::Unban { .. } => Err(unsupported_error("weir limits unban")),
                 }
             }
         }

@@ -8,7 +8,7 @@
 //! - `consumer_digest`: the digest of consumers.
 //! - `table_size`: the size of the counter table.
 //! - `quota`: the rules that a quota route reports.
-//! - `rule_properties`: the limiter's view of rule settings.
+//! - `rule_traits`: the limiter's view of rule settings.
 
 pub(crate) mod cluster_digest;
 mod consumer_digest;

@@ -6,7 +6,7 @@
 //! - `paths`: pattern syntax in literal paths.
 //! - `connections`: TLS passthrough and session cookies.
 //! - `rules`: rules that count other requests than they appear to.
-//! - `forward_auth_listeners`: limits that forward auth cannot enforce.
+//! - `forward_auth`: limits that forward auth cannot enforce.
 //! - `authentication`: ineffective credential checks.
 //! - `headers`: headers that are read before Weir sets them.
 //! - `precedence`: shadowed access rules.

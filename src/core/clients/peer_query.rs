@@ -105,7 +105,7 @@ impl SurveyQuery {
         is_wanted(name) || parts.any(|part| part.len() < name.len() && is_wanted(part))
     }
 
-    /// Encodes the query. Unless `includes_names` is set, names and their hashes are omitted.
+    /// Encodes the query. Unless `has_names` is set, names and their hashes are omitted.
     #[must_use]
     pub fn encode(&self, has_names: bool) -> Vec<u8> {
         let mut query = self.clone();
@@ -129,7 +129,7 @@ impl SurveyQuery {
 }
 
 impl PeerReply {
-    /// Encodes the reply. Unless `includes_names` is set, names are omitted.
+    /// Encodes the reply. Unless `has_names` is set, names are omitted.
     #[must_use]
     pub fn encode(mut self, has_names: bool) -> Vec<u8> {
         let mut bytes = 0;

@@ -40,7 +40,7 @@ impl ClientStore {
     }
 
     /// Returns the tables in their order on the wire.
-    pub(crate) fn streams(&self) -> [&dyn RecordStream; Self::STREAMS] {
+    pub(crate) fn streams(&self) -> [&dyn RecordStream; Self::STREAM_COUNT] {
         [&self.limits, &self.bans, &self.profiles]
     }
 

@@ -48,7 +48,7 @@ impl Testbed {
                     .await?;
             }
             ComparedMode::Redis | ComparedMode::AsItIs => {
-                testbed.start_redis_gateways(&upstream, args).await?
+                testbed.start_redis_gateways(&upstream, args).await?;
             }
         }
         testbed.upstream = Some(slow.unwrap_or(upstream));

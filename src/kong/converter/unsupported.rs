@@ -104,7 +104,7 @@ impl<'m> Converter<'m, '_> {
             match part {
                 PluginSupport::SafeToOmit => {
                     self.diagnostics
-                        .warn(at, unsupported(), "requests are forwarded without it")
+                        .warn(at, unsupported(), "requests are forwarded without it");
                 }
                 PluginSupport::Observer => {
                     let instead = match kind {

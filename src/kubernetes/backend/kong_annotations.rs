@@ -71,7 +71,7 @@ impl ServiceSettings {
             "path" if value.starts_with('/') => value.trim_end_matches('/').clone_into(&mut self.path_prefix),
             "host-header" => self.host = Some(value.to_owned()),
             "connect-timeout" => {
-                self.connect_timeout_ms = self.parse_number(key, value, 1, CONNECT_TIMEOUT_MS_MAX)
+                self.connect_timeout_ms = self.parse_number(key, value, 1, CONNECT_TIMEOUT_MS_MAX);
             }
             "read-timeout" => self.read_timeout_ms = self.parse_number(key, value, 1, READ_TIMEOUT_MS_MAX),
             // One timeout covers both directions, so its default must not undercut this one. `read-timeout` is read first.

@@ -17,7 +17,7 @@ pub struct RuleCounters {
     limiter: Arc<Limiter>,
     counts: Arc<DecisionCounts>,
     rules: Rules,
-    count_admitted: Vec<Option<Arc<Sharded<AtomicU64>>>>,
+    admitted: Vec<Option<Arc<Sharded<AtomicU64>>>>,
 }
 
 impl RuleCounters {
@@ -38,7 +38,7 @@ impl RuleCounters {
             limiter,
             counts,
             rules,
-            count_admitted: admitted,
+            admitted: admitted,
         }
     }
 
@@ -49,7 +49,7 @@ impl RuleCounters {
             outcomes.admitted.fetch_add(1, Relaxed);
         }
         for index in indices {
-            let tally = self.count_admitted.get(index).and_then(Option::as_ref);
+            let tally = self.admitted.get(index).and_then(Option::as_ref);
             if let Some(count) = tally.and_then(|tally| tally.shard(worker)) {
                 count.fetch_add(1, Relaxed);
             }

@@ -1,8 +1,8 @@
 //! Detects the problems of a node, logs them, and publishes them to its peers.
 //!
 //! - `cluster`, `split_cluster`: problems in the view of the cluster.
-//! - `lease_stats`: the state of burst protection.
-//! - `capacity_stats`: losses for lack of capacity.
+//! - `leases`: the state of burst protection.
+//! - `capacity`: losses for lack of capacity.
 //! - `clients`: surveys, and client overrides that are not enforced.
 
 mod capacity;

@@ -79,7 +79,7 @@ impl UpdateResult {
 impl Evaluator {
     /// Applies `updates`, and returns their results in the same order.
     ///
-    /// If `stop_increment_over_limit` is `Some` and any descriptor is over its limit, the others are checked but not counted. The inner
+    /// If `stop_increment` is `Some` and any descriptor is over its limit, the others are checked but not counted. The inner
     /// value says whether a descriptor without a counter is over its limit.
     pub(crate) async fn count_each(
         self: &Arc<Self>,

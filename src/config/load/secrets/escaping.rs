@@ -35,7 +35,7 @@ impl Secret {
         names.eq(self.variables.iter().map(|(_, name)| Some(name.as_str())))
     }
 
-    /// Returns the text with references and escapes. The first `unredacted_prefix_len` are not expanded, and have no variable.
+    /// Returns the text with references and escapes. The first `public_bytes` are not expanded, and have no variable.
     fn to_reference_text(&self, public_bytes: usize) -> String {
         let (mut written, mut done) = (self.text[..public_bytes].to_owned(), public_bytes);
         for (range, name) in &self.variables {

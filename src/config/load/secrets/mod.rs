@@ -105,7 +105,7 @@ impl Layer {
     /// Expands the references in values that come from the configuration `files`. Failures are reported by
     /// [`Config::resolve`](crate::Config::resolve), together with all other errors.
     ///
-    /// `is_unused_setting` selects, by key, the settings that the caller only validates. If such a secret is unavailable, it gets a
+    /// `is_unused` selects, by key, the settings that the caller only validates. If such a secret is unavailable, it gets a
     /// predictable placeholder and a warning, so the caller must never serve requests with it.
     #[doc(hidden)]
     pub fn expand_secrets(

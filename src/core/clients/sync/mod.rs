@@ -140,7 +140,7 @@ pub struct ClientSync {
 
 struct Follower {
     peer: SyncPeer,
-    cursors: [Cursor; ClientStore::STREAMS],
+    cursors: [Cursor; ClientStore::STREAM_COUNT],
     /// When to send [`MessageBody::Synced`] next; `None` once it is acknowledged.
     synced_notice_at: Option<Duration>,
 }

@@ -8,7 +8,7 @@
 //! - `state`: the wait limits and the results, which all stages share.
 //! - `windows`: the wait for a lease or tokens. A request under windows alone has no other stage.
 //! - `transitions`: the stages for bans, queues, token buckets and concurrency limits.
-//! - `lease_ticket`: a position in the lease queues, which a request holds while it waits for a pool.
+//! - `lease_place`: a position in the lease queues, which a request holds while it waits for a pool.
 
 mod lease_place;
 mod stage;

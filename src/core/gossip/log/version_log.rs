@@ -125,7 +125,7 @@ impl VersionLog {
         self.entries.len() >= self.compact_threshold.max(COMPACT_ENTRIES_MIN)
     }
 
-    /// Removes the entries for which `is_window_current` returns false. `newest` is the highest version held.
+    /// Removes the entries for which `is_current` returns false. `newest` is the highest version held.
     pub(crate) fn compact(&mut self, newest: Version, is_current: impl Fn(&LogEntry) -> bool) {
         self.entries.retain(is_current);
         self.compacted_version = newest;

@@ -180,7 +180,7 @@ impl Link {
         (self.unanswered_probes, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether to send another probe. A node that `has_socket_backlog` in reading its socket suspects no peer.
+    /// Returns whether to send another probe. A node that `is_behind` in reading its socket suspects no peer.
     pub(crate) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
         let Some(probes) = self

@@ -251,7 +251,7 @@ impl Peers {
         self.has_urgent_message = true;
     }
 
-    /// Handles the timestamps, the condition and the layout in a frame. If this node `has_socket_backlog`, the frame has waited in its socket.
+    /// Handles the timestamps, the condition and the layout in a frame. If this node `is_behind`, the frame has waited in its socket.
     /// Returns whether the arbiters may have changed.
     pub(crate) fn handle_header(
         &mut self,

@@ -219,7 +219,7 @@ impl WindowLeases {
             }
             // The unused part is too small for any waiting request, and releasing it now voids no grant.
             _ if usage.demand.uncovered_hits > 0 && !had_request => {
-                account.release(usage.covered_count(), serials)
+                account.release(usage.covered_count(), serials);
             }
             _ => {}
         }

@@ -10,7 +10,7 @@ use crate::ingress::settings::IngressOptions;
 use crate::route_model::Path;
 
 impl IngressOptions {
-    /// Adds the route settings that rewrite the matched `path` to `keys`. `nginx_rewrite_target` comes from [`Self::target_for`].
+    /// Adds the route settings that rewrite the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
     pub(crate) fn rewrite(
         &self,
         nginx_target: Option<&str>,

@@ -110,7 +110,7 @@ pub(crate) async fn wait(
 }
 
 impl<'c> RateLimitState<'c> {
-    /// Creates the state of a request. With `should_record_client`, it records the counted client.
+    /// Creates the state of a request. With `records_client`, it records the counted client.
     pub(crate) fn new(records_client: bool) -> Self {
         Self {
             should_record_client: records_client,

@@ -47,7 +47,7 @@ pub(crate) async fn check(
             .connection
             .worker()
             .metrics_shard()
-            .external_auth(outcome)
+            .external_auth(outcome);
     };
     let (status, response) = send(authed, *index, config).await.map_err(|_| {
         count(AccessOutcome::Failed);

@@ -410,7 +410,7 @@ impl ChargePlan {
         Ok(charges)
     }
 
-    /// Returns whether any denylist matches the request, including the lists of excluded rules. `global` is the result of the
+    /// Returns whether any denylist matches the request, including the lists of excluded rules. `global_selectors` is the result of the
     /// lists that apply to all rules.
     pub(super) fn is_denylisted(&self, global_selectors: RuleMatch, subject: &RequestAttrs<'_>) -> bool {
         let denies =

@@ -138,7 +138,7 @@ impl Pool {
     }
 
     /// Returns a connection that can take a request now, or a permit to open one; `None` if the pool is at capacity. With
-    /// `needs_new_conn`, idle HTTP/1 connections are not reused.
+    /// `needs_new`, idle HTTP/1 connections are not reused.
     pub(crate) fn reserve(
         self: &Rc<Self>,
         needs_new: bool,
