@@ -221,9 +221,8 @@ mod tests {
     };
 
     fn check(text: &str) -> Result<(), BoundError> {
-        Budget::new(SMALL_BOUNDS)
-            .check(text)
-            .map_err(|(exceeded, _)| exceeded)
+        let checked = Budget::new(SMALL_BOUNDS).check(text);
+        checked.map_err(|(exceeded, _)| exceeded)
     }
 
     fn nested_yaml(levels: usize, inner: &str) -> String {

@@ -85,11 +85,7 @@ struct OpenCollection {
 impl OpenCollection {
     /// Returns the finished node, including its merged keys.
     fn close(self) -> Node {
-        let Self {
-            mut node,
-            merged_maps: merged,
-            ..
-        } = self;
+        let (mut node, merged) = (self.node, self.merged_maps);
         if let Value::Map(entries) = &mut node.value
             && !merged.is_empty()
         {

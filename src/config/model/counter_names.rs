@@ -26,13 +26,11 @@ impl CounterNames {
 
     /// Makes `by: upstream` count the requests of `upstream` under `key`. A rule for one upstream of `group` applies to all of them.
     pub fn add_upstream(&mut self, upstream: String, key: String, group: String) {
-        self.upstreams.insert(
-            upstream,
-            UpstreamNames {
-                counter_key: key,
-                rule_group: group,
-            },
-        );
+        let names = UpstreamNames {
+            counter_key: key,
+            rule_group: group,
+        };
+        self.upstreams.insert(upstream, names);
     }
 
     /// Returns the key of `route` for `by: route`.
@@ -44,9 +42,8 @@ impl CounterNames {
     /// Returns the key of `upstream` for `by: upstream`.
     #[must_use]
     pub fn upstream_key<'n>(&'n self, upstream: &'n str) -> &'n str {
-        self.upstreams
-            .get(upstream)
-            .map_or(upstream, |names| &names.counter_key)
+        let names = self.upstreams.get(upstream);
+        names.map_or(upstream, |names| &names.counter_key)
     }
 
     /// Returns the group of the upstreams that share their rules with `upstream`.

@@ -91,11 +91,7 @@ impl Config {
         let (mut by_route, mut by_upstream) = (HashMap::<_, Vec<_>>::new(), HashMap::<_, Vec<_>>::new());
         let group = |name| self.counter_names.upstream_group(name);
         for destination in &all {
-            let Destination {
-                route,
-                route_and_upstream_index: indexes,
-                ..
-            } = destination;
+            let (route, indexes) = (&destination.route, &destination.route_and_upstream_index);
             by_route.entry(&*route.name).or_default().push(destination);
             if let Some(upstream) = route.upstreams().nth(indexes.1) {
                 by_upstream.entry(group(upstream)).or_default().push(destination);

@@ -66,10 +66,8 @@ fn property(key: &Key) -> Value {
     let mut schema = key.value_type.schema();
     let mut description = without_links(key.doc);
     if let ValueType::Duration(..) | ValueType::AnyOf(_) = key.value_type {
-        description = format!(
-            "{description} Values: {}.",
-            without_links(&key.value_type.describe())
-        );
+        let accepted = key.value_type.describe();
+        description = format!("{description} Values: {}.", without_links(&accepted));
     }
     match key.if_absent {
         IfAbsent::Required | IfAbsent::DocumentedDefault("none") => {}
@@ -88,10 +86,8 @@ impl ValueType {
             Self::Text(form) => form.schema(),
             Self::Enum(words) => {
                 // YAML parses an unquoted 1.2 as a number.
-                let unquoted = words
-                    .iter()
-                    .map(|word| yaml_value(word))
-                    .filter(|word| !word.is_string());
+                let parsed_words = words.iter().map(|word| yaml_value(word));
+                let unquoted = parsed_words.filter(|word| !word.is_string());
                 // YAML 1.1 parses on and off as booleans.
                 let switches = [("on", true), ("off", false)].into_iter();
                 let switches = switches.filter(|(word, _)| words.contains(word));

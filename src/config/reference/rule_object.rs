@@ -101,10 +101,8 @@ fn property(key: &Key) -> Value {
     let mut schema = schema(&key.value_type);
     let mut description = without_links(key.doc);
     if schema.get("type").is_none() {
-        description = format!(
-            "{description} Values: {}.",
-            without_links(&key.value_type.describe())
-        );
+        let accepted = key.value_type.describe();
+        description = format!("{description} Values: {}.", without_links(&accepted));
     }
     schema["description"] = description.into();
     schema

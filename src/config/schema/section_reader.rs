@@ -181,17 +181,13 @@ impl<'a> Section<'a> {
         let path = self.path(key);
         if let Value::Scalar(_) = node.value {
             let found = read_scalar(node, path.clone(), self.errors, &read);
-            return Some(Spanned {
-                value: found.into_iter().collect(),
-                at: node.at(path),
-            });
+            let (value, at) = (found.into_iter().collect(), node.at(path));
+            return Some(Spanned { value, at });
         }
         let values = self.elements_up_to(node, &path, max);
         let values = values.filter_map(|(path, element)| read_scalar(element, path, self.errors, &read));
-        Some(Spanned {
-            value: values.collect(),
-            at: node.at(path),
-        })
+        let (value, at) = (values.collect(), node.at(path));
+        Some(Spanned { value, at })
     }
 
     /// Returns the sections in the list `key`, or an empty list if it is absent.
@@ -296,11 +292,8 @@ impl<'a> Section<'a> {
             if remedy.is_empty() {
                 remedy = format!("valid keys are {}", self.known_keys.join(", "));
             }
-            self.errors.error(
-                &at,
-                format!("unknown key `{}`", sanitize_for_message(&entry.key)),
-                remedy,
-            );
+            let problem = format!("unknown key `{}`", sanitize_for_message(&entry.key));
+            self.errors.error(&at, problem, remedy);
         }
     }
 
@@ -416,10 +409,8 @@ fn read_scalar<T>(
         Value::Null => report.error(&at, "has no value", "set a value or remove the key"),
         // YAML reads `group: paid` in a list as a mapping.
         Value::Map(entries) if matches!(&entries[..], [entry] if VALUE_PREFIXES.contains(&&*entry.key)) => {
-            let remedy = format!(
-                "write `{}:VALUE`, without a space after the colon",
-                entries[0].key
-            );
+            let prefix = &entries[0].key;
+            let remedy = format!("write `{prefix}:VALUE`, without a space after the colon");
             report.error(&at, "expected a single value, found a mapping", remedy);
         }
         Value::List(_) | Value::Map(_) => {

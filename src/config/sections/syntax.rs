@@ -37,10 +37,8 @@ pub(crate) fn count_by(text: &str) -> Result<CountBy, BadValue> {
 /// Parses a part of a rule. Errors have no separate remedy, because the rule parsers already suggest the nearest valid word.
 pub(crate) fn parse_rule_value<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, BadValue> {
     if text.len() > RULE_TEXT_BYTES_MAX || text.chars().any(char::is_control) {
-        let problem = format!(
-            "`{}` is too long or contains control characters",
-            sanitize_for_message(text)
-        );
+        let sanitized = sanitize_for_message(text);
+        let problem = format!("`{sanitized}` is too long or contains control characters");
         return fail(problem, "");
     }
     text.parse().or_else(|RuleError(problem)| fail(problem, ""))
@@ -76,10 +74,8 @@ pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
         return fail(problem(), FORM);
     }
     let host = uri.host().unwrap_or("");
-    let host = host
-        .strip_prefix('[')
-        .and_then(|host| host.strip_suffix(']'))
-        .unwrap_or(host);
+    let unbracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let host = unbracketed.unwrap_or(host);
     let port = match authority.rsplit_once(':') {
         Some((_, port)) if !port.ends_with(']') => port.parse().unwrap_or(0),
         _ if tls => 443,
@@ -245,10 +241,8 @@ pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
 pub(crate) fn discovery_name(text: &str) -> Result<String, BadValue> {
     let remedy = "use NAME:PORT, such as `weir-peers:7946`";
     if text.parse::<SocketAddr>().is_ok() {
-        let problem = format!(
-            "expected a DNS name, found IP address `{}`",
-            sanitize_for_message(text)
-        );
+        let sanitized = sanitize_for_message(text);
+        let problem = format!("expected a DNS name, found IP address `{sanitized}`");
         return fail(problem, "move it to `cluster.seeds` (--seed)");
     }
     seed(text).or_else(|_| invalid("DNS name and port", text, remedy))
@@ -314,10 +308,8 @@ pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
         }
         let remedy = did_you_mean(level, LEVELS);
         if !LEVELS.contains(&level.to_lowercase().as_str()) && !remedy.is_empty() {
-            return fail(
-                format!("unknown log level `{}`", sanitize_for_message(level)),
-                remedy,
-            );
+            let problem = format!("unknown log level `{}`", sanitize_for_message(level));
+            return fail(problem, remedy);
         }
     }
     #[cfg(feature = "gateway")]

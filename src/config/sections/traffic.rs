@@ -179,10 +179,8 @@ pub(super) fn route(
         auth,
         ..route?
     };
-    if let Some(idle) = idle.or(extend_default_timeouts(
-        &mut route.action,
-        &names.upstream_timeouts,
-    )) {
+    let default_idle = extend_default_timeouts(&mut route.action, &names.upstream_timeouts);
+    if let Some(idle) = idle.or(default_idle) {
         names.extensions.idle_timeouts.insert(route.name.clone(), idle);
     }
     routes::passthrough::check_passthrough(&route, &passthrough, report);

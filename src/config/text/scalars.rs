@@ -72,10 +72,8 @@ where
         if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
             return invalid("integer", text, "");
         }
-        let value = digits
-            .parse::<u64>()
-            .ok()
-            .and_then(|value| T::try_from(value).ok());
+        let value = digits.parse::<u64>().ok();
+        let value = value.and_then(|value| T::try_from(value).ok());
         match value {
             Some(value) if range.contains(&value) => Ok(value),
             _ => out_of_range(text, range.start(), range.end()),
@@ -106,10 +104,8 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, B
             return invalid_size(SIZE_REMEDY);
         }
         let divisor = decimals.bytes().fold(1, |divisor, _| divisor * 10);
-        let scaled = digits
-            .parse::<u128>()
-            .ok()
-            .and_then(|digits| digits.checked_mul(factor));
+        let unscaled = digits.parse::<u128>().ok();
+        let scaled = unscaled.and_then(|digits| digits.checked_mul(factor));
         if factor == 1 && scaled.is_some_and(|scaled| scaled % divisor != 0) {
             return invalid_size(SIZE_REMEDY);
         }
@@ -151,13 +147,11 @@ pub(crate) fn boolean(text: &str) -> Result<bool, BadValue> {
     match text {
         "true" | "True" | "TRUE" | "1" => Ok(true),
         "false" | "False" | "FALSE" | "0" => Ok(false),
-        _ => fail(
-            format!(
-                "invalid value `{}`: expected `true` or `false`",
-                sanitize_for_message(text)
-            ),
-            "",
-        ),
+        _ => {
+            let shown = sanitize_for_message(text);
+            let problem = format!("invalid value `{shown}`: expected `true` or `false`");
+            fail(problem, "")
+        }
     }
 }
 

@@ -28,10 +28,9 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
                 && issuer.audiences.is_empty()
                 && issuer.claims.is_empty()
             {
-                let problem = format!(
-                    "`{}` signs tokens for all of its customers, and all are accepted",
-                    issuer.name
-                );
+                let issuer_name = &issuer.name;
+                let problem =
+                    format!("`{issuer_name}` signs tokens for all of its customers, and all are accepted");
                 warnings.add(
                     &format!("consumers[{index}].tokens[{position}]"),
                     problem,
@@ -58,14 +57,10 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 }
 
 fn check_usage(config: &Config, warnings: &mut Warnings<'_>) {
-    let has_issuers = config
-        .consumers
-        .iter()
-        .any(|consumer| !consumer.issuers.is_empty());
-    let has_keys = config
-        .consumers
-        .iter()
-        .any(|consumer| !consumer.credentials.is_empty());
+    let mut all_consumers = config.consumers.iter();
+    let has_issuers = all_consumers.any(|consumer| !consumer.issuers.is_empty());
+    let mut all_consumers = config.consumers.iter();
+    let has_keys = all_consumers.any(|consumer| !consumer.credentials.is_empty());
     if (has_issuers || has_keys) && config.routes.iter().all(|route| route.auth.is_none()) {
         let problem = "no route checks these credentials, so all routes are public";
         return warnings.add("consumers", problem, "set `auth` in `all_routes` or on a route");

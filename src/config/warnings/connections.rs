@@ -20,10 +20,8 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         let other =
             upstreams.find(|one| one.balance != expected && route.upstreams().any(|name| name == one.name));
         if let Some(upstream) = other {
-            let problem = format!(
-                "upstream `{}` does not balance by `session_cookie`",
-                upstream.name
-            );
+            let upstream_name = &upstream.name;
+            let problem = format!("upstream `{upstream_name}` does not balance by `session_cookie`");
             warnings.add(&key, problem, &format!("set its `balance` to `{expected}`"));
         }
     }
@@ -36,10 +34,8 @@ fn check_passthrough(config: &Config, route: &RouteConfig, key: &str, warnings: 
         .iter()
         .find(|rule| applies_to(&rule.scope, route))
     {
-        let problem = format!(
-            "rule `{}` does not apply to TLS passthrough connections",
-            rule.name
-        );
+        let rule_name = &rule.name;
+        let problem = format!("rule `{rule_name}` does not apply to TLS passthrough connections");
         warnings.add(key, problem, "terminate TLS to limit their requests");
     }
     let is_bypassed = |other: &&RouteConfig| {
@@ -48,10 +44,8 @@ fn check_passthrough(config: &Config, route: &RouteConfig, key: &str, warnings: 
         shares_host && is_protected && !other.terms.tls_passthrough
     };
     if let Some(other) = config.routes.iter().find(is_bypassed) {
-        let problem = format!(
-            "TLS passthrough connections bypass the access rules of route `{}`",
-            other.name
-        );
+        let other_name = &other.name;
+        let problem = format!("TLS passthrough connections bypass the access rules of route `{other_name}`");
         warnings.add(key, problem, "use separate hosts, or terminate TLS");
     }
 }

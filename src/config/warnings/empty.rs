@@ -27,12 +27,8 @@ fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>
                 let Some((values, _)) = values.child(&entry.key) else {
                     continue;
                 };
-                let path = [
-                    path,
-                    if path.is_empty() { "" } else { "." },
-                    &sanitize_for_message(&entry.key),
-                ]
-                .concat();
+                let separator = if path.is_empty() { "" } else { "." };
+                let path = [path, separator, &sanitize_for_message(&entry.key)].concat();
                 if matches!(entry.node.value, Value::Null) {
                     warnings.add(
                         &path,

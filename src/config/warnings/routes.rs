@@ -58,10 +58,8 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
     match &one.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => {
             if let Some(syntax) = pattern_syntax(path) {
-                let problem = format!(
-                    "path `{}` is compared literally: {syntax}",
-                    sanitize_for_message(path)
-                );
+                let shown = sanitize_for_message(path);
+                let problem = format!("path `{shown}` is compared literally: {syntax}");
                 warnings.add(
                     key,
                     problem,
@@ -70,28 +68,20 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
             }
         }
         PathMatch::Regex(pattern) if is_glob(pattern.as_str()) => {
-            let problem = format!(
-                "`*` in the regular expression `{}` only repeats the slash",
-                sanitize_for_message(pattern.as_str())
-            );
+            let shown = sanitize_for_message(pattern.as_str());
+            let problem = format!("`*` in the regular expression `{shown}` only repeats the slash");
             warnings.add(key, problem, "end it with `/.*`, or use `path_prefix`");
         }
         PathMatch::Regex(_) => {}
     }
-    let headers = one
-        .headers
-        .iter()
-        .map(|header| (header.name.as_str(), &header.value));
-    let parameters = one
-        .query
-        .iter()
-        .map(|parameter| (&*parameter.name, &parameter.value));
+    let headers = one.headers.iter();
+    let headers = headers.map(|header| (header.name.as_str(), &header.value));
+    let parameters = one.query.iter();
+    let parameters = parameters.map(|parameter| (&*parameter.name, &parameter.value));
     for (name, value) in headers.chain(parameters) {
         if matches!(value, ValueMatch::Exact(text) if text == "*" || text.ends_with(" *")) {
-            let problem = format!(
-                "`*` in the condition on `{}` is not a wildcard",
-                sanitize_for_message(name)
-            );
+            let shown = sanitize_for_message(name);
+            let problem = format!("`*` in the condition on `{shown}` is not a wildcard");
             warnings.add(key, problem, "use `present: true` or `regex`");
         }
     }

@@ -98,10 +98,8 @@ fn check_leases(config: &Config, warnings: &mut Warnings<'_>) {
     } else {
         return;
     };
-    let problem = format!(
-        "{effect} the `rate` or `concurrent` of rule `{}`",
-        sanitize_for_message(&rule.name)
-    );
+    let shown = sanitize_for_message(&rule.name);
+    let problem = format!("{effect} the `rate` or `concurrent` of rule `{shown}`");
     warnings.add(key, problem, "remove this key");
 }
 
@@ -211,10 +209,8 @@ fn check_paths<'c>(
     for selector in selectors {
         let Selector::Path(path) = selector else { continue };
         if let Some(syntax) = pattern_syntax(path) {
-            let problem = format!(
-                "`path:{}` matches one exact path: {syntax}",
-                sanitize_for_message(path)
-            );
+            let shown = sanitize_for_message(path);
+            let problem = format!("`path:{shown}` matches one exact path: {syntax}");
             warnings.add(
                 key,
                 problem,

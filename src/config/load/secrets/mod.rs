@@ -257,10 +257,8 @@ impl SecretExpander<'_> {
                     let Some((values, key)) = setting.value_type.child(&entry.key) else {
                         continue;
                     };
-                    self.path.extend([
-                        if length == 0 { "" } else { "." },
-                        &sanitize_for_message(&entry.key),
-                    ]);
+                    let separator = if length == 0 { "" } else { "." };
+                    self.path.extend([separator, &sanitize_for_message(&entry.key)]);
                     self.visit(&mut entry.node, setting.child(values, key));
                     self.path.truncate(length);
                 }
@@ -335,11 +333,8 @@ impl SecretExpander<'_> {
         references: SecretReferenceMode,
         origin: &Origin,
     ) -> Result<Value, BadValue> {
-        let secret = self.read(
-            &REFERENCE_REGEX
-                .captures(reference)
-                .expect("the caller matched it"),
-        )?;
+        let captures = REFERENCE_REGEX.captures(reference);
+        let secret = self.read(&captures.expect("the caller matched it"))?;
         if matches!(form.redaction, Redaction::AfterPrefix(public) if public(&secret).len() == secret.len()) {
             return fail(
                 format!(

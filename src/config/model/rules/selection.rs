@@ -208,16 +208,10 @@ impl Config {
                 _ => RuleMatch::NotSelected,
             }
         };
-        let is_listed = |named: &[Selector]| {
-            named
-                .iter()
-                .any(|who| has(&RuleSelector::Basic(who.clone())) == Some(true))
-        };
-        let everywhere = |deny: &[Selector]| {
-            RuleMatch::evaluate([].into_iter(), &*self.limits.exempt, deny, |named| {
-                Some(is_listed(named))
-            })
-        };
+        let is_client = |who: &Selector| has(&RuleSelector::Basic(who.clone())) == Some(true);
+        let is_listed = |named: &[Selector]| Some(named.iter().any(is_client));
+        let everywhere =
+            |deny: &[Selector]| RuleMatch::evaluate([].into_iter(), &*self.limits.exempt, deny, is_listed);
         let (key, mut tiers) = (|_: &&RuleDefinition| Ok(()), Vec::new());
         let _ = select(
             everywhere(&[]),

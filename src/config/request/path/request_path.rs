@@ -92,10 +92,9 @@ impl<'p> RequestPath<'p> {
     /// Returns the path that rate limits count by: `/a` for `/a;x`, and `/a/b` for `/a%2Fb` if encoded slashes are checked.
     #[must_use]
     pub fn counted(&self) -> &str {
-        let variant = self
-            .variants
-            .as_ref()
-            .and_then(|it| it.without_parameters.as_deref().or(it.slashes_decoded.as_deref()));
+        let variants = self.variants.as_ref();
+        let variant =
+            variants.and_then(|it| it.without_parameters.as_deref().or(it.slashes_decoded.as_deref()));
         variant.unwrap_or(&self.normal)
     }
 
@@ -104,9 +103,8 @@ impl<'p> RequestPath<'p> {
     #[inline]
     #[must_use]
     pub fn has_parameters(&self) -> bool {
-        self.variants
-            .as_ref()
-            .is_some_and(|it| it.without_parameters.is_some())
+        let variants = self.variants.as_ref();
+        variants.is_some_and(|it| it.without_parameters.is_some())
     }
 
     /// Returns the path with its punctuation decoded, as most servers interpret it: `/a:b` for `/a%3Ab`. `None` if none is

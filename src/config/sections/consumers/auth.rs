@@ -153,10 +153,8 @@ fn parse_source(text: &str) -> Result<CredentialSource, BadValue> {
             text,
             ["header:x-api-key", "query:api_key", "bearer", "basic", "jwt"],
         );
-        let problem = format!(
-            "invalid credential location `{}`: {error}",
-            sanitize_for_message(text)
-        );
+        let shown = sanitize_for_message(text);
+        let problem = format!("invalid credential location `{shown}`: {error}");
         fail(problem, remedy)
     })
 }

@@ -17,10 +17,8 @@ pub(crate) fn read(parent: &mut Section<'_>) -> Vec<RequiredClaim> {
     let mut claims = Vec::new();
     for name in section.keys() {
         section.require_elements(name, "list the accepted values, or use `\"*\"` for any value");
-        let values = section
-            .values(name, claim_value)
-            .into_iter()
-            .flat_map(|list| list.value);
+        let values = section.values(name, claim_value);
+        let values = values.into_iter().flat_map(|list| list.value);
         claims.push(RequiredClaim::new(
             name.to_owned(),
             values.map(|found| found.value).collect(),

@@ -55,9 +55,8 @@ fn read_issuer(
         .flat_map(|list| list.value)
         .collect();
     for key in &keys {
-        if let Some(parse_algorithm) = parse_algorithm
-            .as_ref()
-            .filter(|found| !key.value.is_for(found.value))
+        if let Some(parse_algorithm) = &parse_algorithm
+            && !key.value.is_for(parse_algorithm.value)
         {
             let problem = format!("the key cannot be used with {}", parse_algorithm.value);
             report.error(&key.at, problem, "change or remove `algorithm`");
@@ -155,10 +154,8 @@ fn parse_algorithm(text: &str) -> Result<&'static str, BadValue> {
                 Some(known) => format!("use `{known}`"),
                 None => format!("use one of {}", JWT_ALGORITHMS.join(", ")),
             };
-            fail(
-                format!("unsupported JWT algorithm `{}`", sanitize_for_message(text)),
-                remedy,
-            )
+            let problem = format!("unsupported JWT algorithm `{}`", sanitize_for_message(text));
+            fail(problem, remedy)
         },
         Ok,
     )
@@ -172,10 +169,8 @@ pub(crate) fn to_json(issuers: &[Issuer]) -> Value {
             list_or_null(keys.map(TokenKey::as_str))
         };
         let url = |is_discovery: bool| {
-            let url = issuer
-                .published
-                .as_ref()
-                .filter(|_| issuer.fetch.is_discovery() == is_discovery);
+            let url = issuer.published.as_ref();
+            let url = url.filter(|_| issuer.fetch.is_discovery() == is_discovery);
             url.map(ToString::to_string)
         };
         json!({

@@ -37,10 +37,8 @@ pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
         Ok(text.to_owned())
     } else {
-        let problem = format!(
-            "`{}` is empty, too long or not a valid header value",
-            sanitize_for_message(text)
-        );
+        let shown = sanitize_for_message(text);
+        let problem = format!("`{shown}` is empty, too long or not a valid header value");
         let remedy =
             format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces");
         fail(problem, remedy)

@@ -105,9 +105,7 @@ pub(crate) fn read_domains(
     for mut section in section.sections("domains") {
         section.require("domain", "set it to the domain that callers send");
         let name = section.value("domain", parse_descriptor_text);
-        let path = name
-            .as_ref()
-            .map_or(String::new(), |name| percent_encode(&name.value));
+        let path = name.as_ref().map(|name| percent_encode(&name.value));
         if let Some(name) = &name {
             check_unique(&mut names, name.value.clone(), &name.at, "domain", report);
         }
@@ -115,7 +113,7 @@ pub(crate) fn read_domains(
             sync_settings: modes,
             errors: report,
         };
-        let descriptors = reader.read_children(&mut section, &path);
+        let descriptors = reader.read_children(&mut section, &path.unwrap_or_default());
         section.finish();
         domains.extend(name.map(|name| DomainConfig {
             name: name.value,
@@ -307,10 +305,8 @@ fn check_unique<K: std::hash::Hash + Eq>(
     report: &ErrorCollector,
 ) {
     if let Some(first) = known.get(&key) {
-        let problem = format!(
-            "duplicate {kind}, first defined by {} at {}",
-            first.path, first.origin
-        );
+        let Location { path, origin } = first;
+        let problem = format!("duplicate {kind}, first defined by {path} at {origin}");
         report.error(at, problem, "remove one of them");
     } else {
         known.insert(key, at.clone());
@@ -322,10 +318,8 @@ fn parse_descriptor_text(text: &str) -> Result<String, BadValue> {
     if (1..=TEXT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
     } else {
-        let problem = format!(
-            "`{}` is empty, too long or contains control characters",
-            sanitize_for_message(text)
-        );
+        let shown = sanitize_for_message(text);
+        let problem = format!("`{shown}` is empty, too long or contains control characters");
         let remedy = format!("use 1 to {TEXT_BYTES_MAX} bytes without control characters");
         fail(problem, remedy)
     }

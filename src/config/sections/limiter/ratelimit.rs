@@ -177,10 +177,8 @@ pub(crate) fn read(
                 .iter()
                 .any(|address| addresses_conflict(*address, listen.value))
             {
-                let problem = format!(
-                    "{owner} and the rate limit service both listen on port {}",
-                    listen.value.port()
-                );
+                let shared_port = listen.value.port();
+                let problem = format!("{owner} and the rate limit service both listen on port {shared_port}");
                 report.error(&listen.at, problem, "use different ports");
             }
         }

@@ -70,10 +70,8 @@ pub(crate) fn format(text: &str) -> Result<Option<AccessLogFormat>, BadValue> {
             if remedy.is_empty() {
                 remedy = format!("use one of {}", names.join(", "));
             }
-            fail(
-                format!("unknown access log format `{}`", sanitize_for_message(text)),
-                remedy,
-            )
+            let problem = format!("unknown access log format `{}`", sanitize_for_message(text));
+            fail(problem, remedy)
         },
         |(_, format)| Ok(*format),
     )

@@ -41,10 +41,8 @@ pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
 
 fn parse_collector_url(text: &str) -> Result<String, BadValue> {
     if target(text)?.tls {
-        let problem = format!(
-            "cannot export spans to `{}`: TLS is not supported",
-            sanitize_for_message(text)
-        );
+        let shown = sanitize_for_message(text);
+        let problem = format!("cannot export spans to `{shown}`: TLS is not supported");
         let remedy = "export to a local OpenTelemetry collector over `http://`";
         return fail(problem, remedy);
     }

@@ -175,10 +175,8 @@ pub(crate) fn parse_no_share_policy(text: &str) -> Result<NoSharePolicy, BadValu
     let known = known.into_iter().find(|known| known.to_string() == text);
     known.map_or_else(
         || {
-            let problem = format!(
-                "invalid value `{}`: expected `deny`, `gossip` or `local`",
-                sanitize_for_message(text)
-            );
+            let shown = sanitize_for_message(text);
+            let problem = format!("invalid value `{shown}`: expected `deny`, `gossip` or `local`");
             fail(problem, did_you_mean(text, NO_SHARE_POLICIES.iter().copied()))
         },
         Ok,

@@ -109,7 +109,8 @@ fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
         if let PathMatch::Regex(pattern) = &one.path {
             patterns.push(pattern);
         }
-        let headers = one.headers.iter().map(|header| &header.value);
+        let headers = one.headers.iter();
+        let headers = headers.map(|header| &header.value);
         for value in headers.chain(one.query.iter().map(|parameter| &parameter.value)) {
             if let ValueMatch::Regex(pattern) = value {
                 patterns.push(pattern);
@@ -148,10 +149,8 @@ fn describe_match(one: &RouteMatch, value: impl Fn(&str) -> String) -> String {
         .headers
         .iter()
         .map(|header| format!("{}{}", header.name, value(&header.value)));
-    let query = one
-        .query
-        .iter()
-        .map(|parameter| format!("?{:?}{}", parameter.name, value(&parameter.value)));
+    let query = one.query.iter();
+    let query = query.map(|parameter| format!("?{:?}{}", parameter.name, value(&parameter.value)));
     let scheme = one.scheme.map(|scheme| scheme.as_str().to_owned());
     let priority = (one.priority > 0).then(|| format!("priority {}", one.priority));
     let more: Vec<String> = methods

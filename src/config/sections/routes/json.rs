@@ -55,14 +55,10 @@ impl RouteConfig {
 }
 
 fn match_json(one: &RouteMatch) -> Value {
-    let headers = one
-        .headers
-        .iter()
-        .map(|header| (header.name.as_str(), &header.value));
-    let query = one
-        .query
-        .iter()
-        .map(|parameter| (parameter.name.as_str(), &parameter.value));
+    let headers = one.headers.iter();
+    let headers = headers.map(|header| (header.name.as_str(), &header.value));
+    let query = one.query.iter();
+    let query = query.map(|parameter| (parameter.name.as_str(), &parameter.value));
     let mut json = json!({
         "methods": one.methods.iter().map(|method| method.as_str()).collect::<Value>(),
         "headers": conditions_json(headers),

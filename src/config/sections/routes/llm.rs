@@ -89,12 +89,10 @@ fn parse_on_off(text: &str) -> Result<bool, BadValue> {
     match bool_to_on_off(text) {
         "on" => Ok(true),
         "off" => Ok(false),
-        _ => fail(
-            format!(
-                "invalid value `{}`: expected `on`, `off` or a mapping",
-                sanitize_for_message(text)
-            ),
-            "",
-        ),
+        _ => {
+            let shown = sanitize_for_message(text);
+            let problem = format!("invalid value `{shown}`: expected `on`, `off` or a mapping");
+            fail(problem, "")
+        }
     }
 }

@@ -97,13 +97,11 @@ fn normalize_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValu
     };
     match normalize(path, slashes) {
         Ok(path) => Ok(path.into_owned()),
-        Err(PathError::EscapedSlash) => fail(
-            format!(
-                "path `{}` can never match because it contains an encoded slash",
-                sanitize_for_message(path)
-            ),
-            "set `routing.escaped_slashes: pass`, or change the path",
-        ),
+        Err(PathError::EscapedSlash) => {
+            let shown = sanitize_for_message(path);
+            let problem = format!("path `{shown}` can never match because it contains an encoded slash");
+            fail(problem, "set `routing.escaped_slashes: pass`, or change the path")
+        }
         Err(error) => fail(
             format!("invalid path `{}`: {error}", sanitize_for_message(path)),
             "",
@@ -114,10 +112,8 @@ fn normalize_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValu
 /// Reads a regular expression.
 pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
     Pattern::try_new(text).or_else(|error| {
-        let problem = format!(
-            "invalid regular expression `{}`: {error}",
-            sanitize_for_message(text)
-        );
+        let shown = sanitize_for_message(text);
+        let problem = format!("invalid regular expression `{shown}`: {error}");
         fail(problem, "")
     })
 }
@@ -126,10 +122,8 @@ pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
 pub(crate) fn method(text: &str) -> Result<Method, BadValue> {
     let problem = || format!("invalid HTTP method `{}`", sanitize_for_message(text));
     if text.bytes().any(|b| b.is_ascii_lowercase()) {
-        return fail(
-            problem(),
-            format!("use `{}`", sanitize_for_message(&text.to_ascii_uppercase())),
-        );
+        let remedy = format!("use `{}`", sanitize_for_message(&text.to_ascii_uppercase()));
+        return fail(problem(), remedy);
     }
     match Method::from_bytes(text.as_bytes()) {
         Ok(Method::CONNECT | Method::TRACE) => {
@@ -157,11 +151,8 @@ pub(crate) fn mutable_header(text: &str) -> Result<HeaderName, BadValue> {
         let problem = format!("`{text}` is a hop-by-hop or framing header and cannot be modified");
         return fail(problem, "remove it, Weir sets it for each connection");
     }
-    if RESERVED_HEADERS.contains(&text)
-        || RESERVED_HEADER_PREFIXES
-            .iter()
-            .any(|prefix| text.starts_with(prefix))
-    {
+    let has_prefix = |prefix: &&str| text.starts_with(*prefix);
+    if RESERVED_HEADERS.contains(&text) || RESERVED_HEADER_PREFIXES.iter().any(has_prefix) {
         let problem = format!("header `{text}` is reserved by Weir");
         return fail(problem, "remove it, or choose a different name");
     }
@@ -207,12 +198,10 @@ pub(crate) fn value_pattern(text: &str) -> Result<Pattern, BadValue> {
 pub(crate) fn header_value(text: &str) -> Result<HeaderValue, BadValue> {
     let value = HeaderValue::from_str(text).ok();
     let plain = text.is_ascii() && text.trim() == text && text.len() <= VALUE_BYTES_MAX;
+    let remedy = "use printable ASCII without leading or trailing spaces";
     match value.filter(|_| plain) {
         Some(value) => Ok(value),
-        None => fail(
-            "invalid header value",
-            "use printable ASCII without leading or trailing spaces",
-        ),
+        None => fail("invalid header value", remedy),
     }
 }
 
@@ -232,13 +221,8 @@ pub(crate) fn query_template(text: &str) -> Result<String, BadValue> {
 }
 
 fn check_template(text: &str) -> Result<Option<Template>, BadValue> {
-    match Template::parse(text) {
-        Ok(template) => Ok(template),
-        Err(_) => fail(
-            "invalid template expression in `$(…)`",
-            "use an expression such as `$(headers.x_user)`, see docs/routing.md",
-        ),
-    }
+    let remedy = "use an expression such as `$(headers.x_user)`, see docs/routing.md";
+    Template::parse(text).or_else(|_| fail("invalid template expression in `$(…)`", remedy))
 }
 
 /// Parses a header value, or the name or value of a query parameter. Errors never include it.
@@ -289,10 +273,8 @@ pub(crate) fn origin(text: &str) -> Result<Option<String>, BadValue> {
     let Some((scheme, authority)) = lower.split_once("://") else {
         return fail(problem(), REMEDY);
     };
-    let is_scheme = scheme.starts_with(|c: char| c.is_ascii_lowercase())
-        && scheme
-            .bytes()
-            .all(|b| b.is_ascii_alphanumeric() || b"+-.".contains(&b));
+    let allowed = |b: u8| b.is_ascii_alphanumeric() || b"+-.".contains(&b);
+    let is_scheme = scheme.starts_with(|c: char| c.is_ascii_lowercase()) && scheme.bytes().all(allowed);
     if !is_scheme || upstream_host(authority).is_err() {
         return fail(problem(), REMEDY);
     }
@@ -312,10 +294,8 @@ pub(crate) fn scheme(text: &str) -> Result<UrlScheme, BadValue> {
         "https" => Ok(UrlScheme::Https),
         _ => {
             let remedy = did_you_mean(text, ["http", "https"]);
-            let problem = format!(
-                "invalid scheme `{}`: expected `http` or `https`",
-                sanitize_for_message(text)
-            );
+            let shown = sanitize_for_message(text);
+            let problem = format!("invalid scheme `{shown}`: expected `http` or `https`");
             fail(problem, remedy)
         }
     }
@@ -323,13 +303,10 @@ pub(crate) fn scheme(text: &str) -> Result<UrlScheme, BadValue> {
 
 /// Reads the host of a redirect, which has no port.
 pub(crate) fn redirect_host(text: &str) -> Result<String, BadValue> {
+    let remedy = "use a name without scheme or port, such as `example.com`";
     match host_match(text) {
         Ok(HostMatch::Exact(host)) => Ok(host),
-        _ => invalid(
-            "host",
-            text,
-            "use a name without scheme or port, such as `example.com`",
-        ),
+        _ => invalid("host", text, remedy),
     }
 }
 
@@ -367,10 +344,8 @@ pub(crate) fn escaped_slashes(text: &str) -> Result<EscapedSlashes, BadValue> {
         "pass" => Ok(EscapedSlashes::Pass),
         _ => {
             let remedy = did_you_mean(text, ["check", "refuse", "pass"]);
-            let problem = format!(
-                "invalid value `{}`: expected `check`, `refuse` or `pass`",
-                sanitize_for_message(text)
-            );
+            let shown = sanitize_for_message(text);
+            let problem = format!("invalid value `{shown}`: expected `check`, `refuse` or `pass`");
             fail(problem, remedy)
         }
     }

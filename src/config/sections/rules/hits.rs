@@ -123,10 +123,8 @@ impl HitsConfig {
                 LimitKind::Bucket { .. } | LimitKind::Concurrency
             )
         };
-        if let Some(at) = self
-            .hold_false_at
-            .as_ref()
-            .filter(|_| windows.iter().any(is_pool))
+        if let Some(at) = &self.hold_false_at
+            && windows.iter().any(is_pool)
         {
             let problem = "cannot be combined with `rate` or `concurrent`";
             report.error(at, problem, "use `windows`, or remove this key");

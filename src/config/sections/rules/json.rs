@@ -95,10 +95,8 @@ fn digest_text(rule: &Rule, describe: impl Fn(&Selector) -> String) -> String {
         windows.sort_unstable_by_key(ToString::to_string);
     }
     // Versions with different rules for a time zone count in different windows, which must show as a mismatch.
-    let zones = rule
-        .windows
-        .iter()
-        .filter_map(|window| window.period.zone_fingerprint());
+    let rule_windows = rule.windows.iter();
+    let zones = rule_windows.filter_map(|window| window.period.zone_fingerprint());
     if let Some(fingerprint) = zones.reduce(u64::wrapping_add) {
         json["zone_rules"] = fingerprint.into();
     }

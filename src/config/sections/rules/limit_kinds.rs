@@ -40,10 +40,8 @@ fn bucket(
     report: &ErrorCollector,
 ) -> Option<Spanned<WindowLimit>> {
     let rate = section.value("rate", allow_dollar_amounts(counts_money, window_limit));
-    let burst = section.value(
-        "burst",
-        allow_dollar_amounts(counts_money, &integer(1..=keys::BURST_MAX)),
-    );
+    let parse_burst = integer(1..=keys::BURST_MAX);
+    let burst = section.value("burst", allow_dollar_amounts(counts_money, &parse_burst));
     if section.has("burst") && !section.has("rate") {
         let remedy = "set `rate`, such as `10/second`, or remove this key";
         section.reject("burst", "requires `rate`", remedy);

@@ -153,16 +153,13 @@ fn check_precedence(parsed: &[ParsedRule], report: &ErrorCollector) {
     for one in parsed {
         let rule = &one.rule;
         let alternatives = sets.entry(rule.set()).or_default();
-        let first = alternatives
-            .iter()
-            .find(|earlier| shadows(&earlier.rule, rule))
-            .copied();
+        let first = alternatives.iter().find(|earlier| shadows(&earlier.rule, rule));
+        let first = first.copied();
         alternatives.push(one);
         if let Some(first) = first {
-            let problem = format!(
-                "can never apply: the earlier rule `{}` matches all of its requests",
-                first.rule.name
-            );
+            let earlier_name = &first.rule.name;
+            let problem =
+                format!("can never apply: the earlier rule `{earlier_name}` matches all of its requests");
             let remedy = "move this rule up, or restrict the other with `for`";
             report.error(&one.locations.rule, problem, remedy);
         }

@@ -55,10 +55,8 @@ pub(crate) fn read_global(section: &mut Section<'_>, report: &ErrorCollector) ->
     let [exempt, deny] = ["exempt", "deny"].map(|key| {
         let (basic, selectors) = read_list(section, key, report);
         if let Some(selector) = selectors.first() {
-            let problem = format!(
-                "`{}` is valid only in a rule",
-                sanitize_for_message(&selector.to_string())
-            );
+            let shown = sanitize_for_message(&selector.to_string());
+            let problem = format!("`{shown}` is valid only in a rule");
             section.reject(key, problem, format!("move it to the `{key}` of each rule"));
         }
         basic
@@ -144,10 +142,8 @@ pub(crate) fn basic_selectors(list: &[RuleSelector]) -> Vec<Selector> {
 fn parse_selector(text: &str) -> Result<RuleSelector, BadValue> {
     if text.len() > SELECTOR_BYTES_MAX || text.chars().any(char::is_control) {
         let beginning: String = text.chars().take(8).collect();
-        let problem = format!(
-            "`{}…` is too long or contains control characters",
-            sanitize_for_message(&beginning)
-        );
+        let shown = sanitize_for_message(&beginning);
+        let problem = format!("`{shown}…` is too long or contains control characters");
         return fail(problem, "");
     }
     match text.parse() {

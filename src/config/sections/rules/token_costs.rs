@@ -46,10 +46,8 @@ pub(crate) fn read(hits: &mut Section<'_>, report: &ErrorCollector) -> Option<Ar
     let is_priced = is_priced?.value;
     let remedy = "set the hits to hold until the response ends, such as the cost of a typical request";
     hits.require("all", remedy);
-    for key in ["response_header", "statuses"]
-        .into_iter()
-        .filter(|key| hits.has(key))
-    {
+    let conflicting = ["response_header", "statuses"];
+    for key in conflicting.into_iter().filter(|key| hits.has(key)) {
         let at = hits.locate(key);
         report.error(&at, "cannot be combined with `usage`", "remove one of them");
     }
@@ -108,10 +106,8 @@ fn prices(mut section: Section<'_>, report: &ErrorCollector) -> BTreeMap<String,
 
 /// Reads a price as millionths. Up to [`PRICE_MAX`], an `f64` represents six decimal places without loss.
 fn price(text: &str) -> Result<u64, BadValue> {
-    let number = (text.strip_prefix('$').unwrap_or(text))
-        .parse()
-        .ok()
-        .filter(|number| (0.0..=f64::from(PRICE_MAX)).contains(number));
+    let number = text.strip_prefix('$').unwrap_or(text).parse::<f64>().ok();
+    let number = number.filter(|number| (0.0..=f64::from(PRICE_MAX)).contains(number));
     let millionths = number.map(|number: f64| (number * Price::UNIT as f64).round() as u64);
     match millionths.filter(|millionths| Some(from_millionths(*millionths)) == number) {
         Some(millionths) => Ok(millionths),

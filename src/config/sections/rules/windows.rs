@@ -24,10 +24,8 @@ pub(crate) fn read(
         section.require_elements("windows", NO_LIMIT_REMEDY);
     }
     // The text forms of the other kinds come from `--limit` and `weir limits set`.
-    let listed = section.values(
-        "windows",
-        allow_dollar_amounts(counts_money, parse_rule_value::<WindowLimit>),
-    );
+    let parse_window = allow_dollar_amounts(counts_money, parse_rule_value::<WindowLimit>);
+    let listed = section.values("windows", parse_window);
     let others = limit_kinds::read(section, counts_money, report);
     let Spanned { value: listed, at } = listed.or_else(|| {
         let at = section.locate("windows");

@@ -47,10 +47,8 @@ pub(crate) fn read(
         && !address.value.ip().is_loopback()
         && !section.has("token")
     {
-        let problem = format!(
-            "the admin API listens on non-loopback address `{}` without a token",
-            address.value
-        );
+        let exposed = &address.value;
+        let problem = format!("the admin API listens on non-loopback address `{exposed}` without a token");
         let remedy = "set `admin.token` (WEIR_ADMIN_TOKEN), or listen on 127.0.0.1";
         report.error(&address.at, problem, remedy);
     }

@@ -136,10 +136,8 @@ pub(crate) fn read(
         };
         let Some(found) = found else { continue };
         let address = found.value.address;
-        if listeners
-            .iter()
-            .any(|other| addresses_conflict(other.value.address, address))
-        {
+        let conflicts = |other: &Spanned<ListenerConfig>| addresses_conflict(other.value.address, address);
+        if listeners.iter().any(conflicts) {
             let problem = format!("duplicate listener address `{address}`");
             report.error(&found.at, problem, "remove one of them");
         }
@@ -204,18 +202,16 @@ fn listener(
     let proxy_protocol = section.read(&PROXY_PROTOCOL);
     section.finish();
     let Spanned { value: address, at } = address?;
-    Some(Spanned {
-        value: ListenerConfig {
-            name,
-            address,
-            tls: match tls {
-                Some(tls) => Some(tls?),
-                None => None,
-            },
-            proxy_protocol,
+    let value = ListenerConfig {
+        name,
+        address,
+        tls: match tls {
+            Some(tls) => Some(tls?),
+            None => None,
         },
-        at,
-    })
+        proxy_protocol,
+    };
+    Some(Spanned { value, at })
 }
 
 pub(crate) fn tls(mut section: Section<'_>, report: &ErrorCollector) -> Option<TlsConfig> {

@@ -43,11 +43,8 @@ pub(crate) fn read(
     NODE_ID
         .parse(text)
         .map_err(|BadValue { problem, .. }| {
-            report.error(
-                &Location { origin, path: key },
-                problem,
-                "set a node ID with --node-id",
-            );
+            let at = Location { origin, path: key };
+            report.error(&at, problem, "set a node ID with --node-id");
         })
         .ok()
 }

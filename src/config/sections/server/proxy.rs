@@ -25,10 +25,8 @@ pub(crate) fn header_case(text: &str) -> Result<HeaderCase, BadValue> {
     if let Some(case) = all.into_iter().find(|case| case.name() == text) {
         return Ok(case);
     }
-    let problem = format!(
-        "invalid value `{}`: expected `lower` or `title`",
-        sanitize_for_message(text)
-    );
+    let shown = sanitize_for_message(text);
+    let problem = format!("invalid value `{shown}`: expected `lower` or `title`");
     fail(problem, did_you_mean(text, all.map(HeaderCase::name)))
 }
 
@@ -249,9 +247,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo) -> (ProxyCon
     let list = ClientIpHeader::ALL.into_iter().find(|list| header == list.name());
     let proxy = ProxyConfig {
         trusted_proxies,
-        workers: section
-            .optional_spanned(&WORKERS)
-            .map_or(processors, |found| found.value),
+        workers: section.optional(&WORKERS).unwrap_or(processors),
         request_line_bytes_max: section.read(&REQUEST_LINE_BYTES_MAX),
         header_bytes_max: section.read(&HEADER_BYTES_MAX),
         headers_max: section.read(&HEADERS_MAX),

@@ -64,10 +64,8 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
     let known = PROTOCOLS.iter().find(|(name, _)| *name == text);
     known.map_or_else(
         || {
-            let problem = format!(
-                "invalid protocol `{}`: expected `http1`, `h2` or `auto`",
-                sanitize_for_message(text)
-            );
+            let shown = sanitize_for_message(text);
+            let problem = format!("invalid protocol `{shown}`: expected `http1`, `h2` or `auto`");
             let remedy = did_you_mean(text, PROTOCOLS.iter().map(|(name, _)| *name));
             fail(problem, remedy)
         },
@@ -77,10 +75,8 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
 
 pub(crate) fn balance(text: &str) -> Result<Balance, BadValue> {
     text.parse().or_else(|InvalidBalance| {
-        let problem = format!(
-            "invalid load balancing algorithm `{}`",
-            sanitize_for_message(text)
-        );
+        let shown = sanitize_for_message(text);
+        let problem = format!("invalid load balancing algorithm `{shown}`");
         let words = ["round_robin", "least_request", "hash:ip"];
         let remedy = match did_you_mean(text, words) {
             near if near.is_empty() => {

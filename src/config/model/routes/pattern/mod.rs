@@ -84,16 +84,9 @@ impl Pattern {
 
     /// Returns the index of the capture group `name`, which is a name or a number. Group 0 is the whole match.
     pub(crate) fn group_index(&self, name: &str) -> Option<usize> {
-        let by_name = || {
-            self.compiled
-                .regex
-                .capture_names()
-                .position(|group| group == Some(name))
-        };
-        let number = name
-            .parse()
-            .ok()
-            .filter(|number| *number < self.compiled.regex.captures_len());
+        let regex = &self.compiled.regex;
+        let by_name = || regex.capture_names().position(|group| group == Some(name));
+        let number = name.parse().ok().filter(|number| *number < regex.captures_len());
         number.or_else(by_name)
     }
 }
@@ -139,9 +132,8 @@ pub fn literal_prefix(pattern: &str) -> (String, bool, &str) {
     let rest = unflagged.unwrap_or(pattern);
     let inner = rest.strip_prefix("(?:").and_then(|rest| rest.strip_suffix(").*"));
     // In `(?:a)?(?:b).*`, the parentheses are not one pair.
-    let inner = inner
-        .filter(|inner| Parser::new().parse(inner).is_ok())
-        .unwrap_or(rest);
+    let balanced = inner.filter(|inner| Parser::new().parse(inner).is_ok());
+    let inner = balanced.unwrap_or(rest);
     (required_prefix(inner), unflagged.is_some(), inner)
 }
 
@@ -208,10 +200,8 @@ impl Replacement {
         }
         parts.push(ReplacementPart::Literal(rest.to_owned()));
         parts.retain(|part| !matches!(part, ReplacementPart::Literal(text) if text.is_empty()));
-        Ok(Self {
-            text: text.to_owned(),
-            parts,
-        })
+        let text = text.to_owned();
+        Ok(Self { text, parts })
     }
 
     /// The replacement as it was written.
@@ -268,20 +258,15 @@ fn parse_reference<'t>(
             "`$` must start a capture group reference such as `$1` or `${name}`; use `$$` for a literal `$`";
         return Err(PatternError(problem.to_owned()));
     }
-    match pattern.group_index(name) {
-        Some(group) => Ok((ReplacementPart::Group(group), tail)),
-        None => Err(PatternError(format!(
-            "`{}` has no capture group `{name}`",
-            pattern.as_str()
-        ))),
-    }
+    let missing = || PatternError(format!("`{}` has no capture group `{name}`", pattern.as_str()));
+    let group = pattern.group_index(name).ok_or_else(missing)?;
+    Ok((ReplacementPart::Group(group), tail))
 }
 
 fn check_length(text: &str) -> Result<(), PatternError> {
     if text.len() > SOURCE_BYTES_MAX || text.chars().any(char::is_control) {
-        return Err(PatternError(
-            "the text is too long or contains control characters".to_owned(),
-        ));
+        let problem = "the text is too long or contains control characters";
+        return Err(PatternError(problem.to_owned()));
     }
     Ok(())
 }

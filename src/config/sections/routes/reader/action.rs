@@ -90,9 +90,8 @@ impl RouteReader<'_> {
 
     /// Reads the forwarding settings, except for the upstream name and the mirrors.
     fn forward(self, section: &mut Section<'_>, matches: &[RouteMatch], all: &RouteDefaults) -> Forward {
-        let strip = section
-            .optional_spanned(&keys::STRIP_PREFIX)
-            .filter(|found| found.value);
+        let strip = section.optional_spanned(&keys::STRIP_PREFIX);
+        let strip = strip.filter(|found| found.value);
         let preserve = section.optional_spanned(&keys::PRESERVE_HOST);
         let headers = self.header_changes(section, "request_headers");
         let query = self.query_changes(section, "request_query");

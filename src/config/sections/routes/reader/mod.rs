@@ -133,23 +133,19 @@ impl<N: AsRef<str> + Clone + Eq + Hash> FieldName for N {}
 fn parse_off(text: &str) -> Result<(), BadValue> {
     match bool_to_on_off(text) {
         "off" => Ok(()),
-        _ => fail(
-            format!(
-                "invalid value `{}`: expected `off` or a mapping",
-                sanitize_for_message(text)
-            ),
-            "",
-        ),
+        _ => {
+            let shown = sanitize_for_message(text);
+            let problem = format!("invalid value `{shown}`: expected `off` or a mapping");
+            fail(problem, "")
+        }
     }
 }
 
 impl RouteReader<'_> {
     /// Reads the list `matches`, or else a single match from the keys of the route itself.
     fn matches(self, section: &mut Section<'_>) -> Vec<RouteMatch> {
-        let has_own = PATH_KEYS
-            .iter()
-            .chain(&CONDITION_KEYS)
-            .any(|key| section.has(key));
+        let mut own_keys = PATH_KEYS.iter().chain(&CONDITION_KEYS);
+        let has_own = own_keys.any(|key| section.has(key));
         let own = self.route_match(section);
         let listed = section.sections("matches");
         if !section.has("matches") {
@@ -191,19 +187,13 @@ impl RouteReader<'_> {
         let prefix = prefix.map(|found| PathMatch::Prefix(found.value));
         let start = start.map(|found| PathMatch::Start(found.value));
         let regex = regex.map(|found| PathMatch::Regex(found.value));
+        let headers = self.conditions(section, "headers", matched_header).into_iter();
+        let query = self.conditions(section, "query", parse_field_text).into_iter();
         RouteMatch {
             path: exact.or(prefix).or(start).or(regex).unwrap_or_default(),
             methods: methods.map_or_else(Vec::new, Spanned::into_values),
-            headers: self
-                .conditions(section, "headers", matched_header)
-                .into_iter()
-                .map(|(name, value)| HeaderMatch { name, value })
-                .collect(),
-            query: self
-                .conditions(section, "query", parse_field_text)
-                .into_iter()
-                .map(|(name, value)| QueryMatch { name, value })
-                .collect(),
+            headers: headers.map(|(name, value)| HeaderMatch { name, value }).collect(),
+            query: query.map(|(name, value)| QueryMatch { name, value }).collect(),
             scheme: section.optional_value("scheme", scheme),
             priority: section.read(&keys::PRIORITY),
         }

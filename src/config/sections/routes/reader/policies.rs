@@ -203,10 +203,8 @@ impl RouteReader<'_> {
 
 fn user_agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
     AgentPattern::try_new(text).or_else(|error| {
-        let problem = format!(
-            "invalid regular expression `{}`: {error}",
-            sanitize_for_message(text)
-        );
+        let shown = sanitize_for_message(text);
+        let problem = format!("invalid regular expression `{shown}`: {error}");
         fail(problem, "")
     })
 }
