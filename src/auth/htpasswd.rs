@@ -137,11 +137,8 @@ impl fmt::Debug for HtpasswdUser {
 fn scheme(hash: &str) -> Result<Scheme, HtpasswdError> {
     let starts = |prefixes: &[&'static str]| prefixes.iter().copied().find(|prefix| hash.starts_with(prefix));
     let (scheme, is_cost_ok) = if starts(&["$2a$", "$2b$", "$2y$"]).is_some() {
-        let cost = hash
-            .parse::<bcrypt::HashParts>()
-            .ok()
-            .map(|parts| parts.get_cost());
-        let cost = cost.filter(|cost| *cost >= 4);
+        let parts = hash.parse::<bcrypt::HashParts>().ok();
+        let cost = parts.map(|parts| parts.get_cost()).filter(|cost| *cost >= 4);
         (Scheme::Bcrypt, cost.map(|cost| cost <= BCRYPT_COST_MAX))
     } else if starts(&["$5$", "$6$"]).is_some() {
         let rounds = sha_rounds(hash);

@@ -1,6 +1,7 @@
 //! Caches the key sets that issuers publish at a URL (JWKS, RFC 7517 §5). The caller fetches them.
 
 use std::fmt;
+use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::atomic::AtomicBool;
@@ -52,23 +53,17 @@ impl FromStr for JwksUrl {
         }
         let after_host = authority.strip_prefix(host);
         let port = match after_host.and_then(|rest| rest.strip_prefix(':')) {
-            Some(port) => port
-                .parse()
-                .ok()
-                .filter(|port| *port != 0)
-                .ok_or(InvalidJwksUrl)?,
+            Some(port) => port.parse::<NonZeroU16>().map_err(|_| InvalidJwksUrl)?.get(),
             None if tls => 443,
             None => 80,
         };
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+        let path = uri.path_and_query().cloned();
         Ok(Self {
             tls,
             host: bare.unwrap_or(host).to_owned(),
             port,
-            path: uri
-                .path_and_query()
-                .cloned()
-                .unwrap_or(PathAndQuery::from_static("/")),
+            path: path.unwrap_or(PathAndQuery::from_static("/")),
         })
     }
 }

@@ -81,10 +81,8 @@ impl<'t> Token<'t> {
         }
         let (message, signature) = text.rsplit_once('.')?;
         // RFC 7515 forbids padding, but AWS load balancers add it.
-        let signature = signature
-            .strip_suffix("==")
-            .or(signature.strip_suffix('='))
-            .unwrap_or(signature);
+        let unpadded = signature.strip_suffix("==").or(signature.strip_suffix('='));
+        let signature = unpadded.unwrap_or(signature);
         let (header, claims) = message.split_once('.')?;
         let object = |part: &str| -> Option<Map<String, Value>> {
             serde_json::from_slice(&BASE64_URL.decode(part).ok()?).ok()
