@@ -107,10 +107,8 @@ impl CompositeKey {
     fn try_new(mut parts: Vec<KeyPart>) -> Result<Self, RuleError> {
         parts.sort_by_cached_key(ToString::to_string);
         if parts.contains(&KeyPart::Basic(CountBy::All)) {
-            return Err(RuleError(
-                "`all` cannot be combined with other keys, because it counts all requests together"
-                    .to_owned(),
-            ));
+            let problem = "`all` cannot be combined with other keys, because it counts all requests together";
+            return Err(RuleError(problem.to_owned()));
         }
         if let Some([duplicate, _]) = parts.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(RuleError(format!("duplicate key `{duplicate}`")));
@@ -262,10 +260,8 @@ impl FromStr for CountBy {
     type Err = RuleError;
     /// Parses one of [`CountBy::FORMS`], or several joined with `+` in any order.
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        let parts = text
-            .split('+')
-            .map(KeyPart::parse)
-            .collect::<Result<Vec<_>, _>>()?;
+        let parts = text.split('+').map(KeyPart::parse);
+        let parts = parts.collect::<Result<Vec<_>, _>>()?;
         match parts.as_slice() {
             [KeyPart::Basic(one)] => Ok(one.clone()),
             _ => CompositeKey::try_new(parts).map(Self::Combination),

@@ -145,10 +145,8 @@ impl Rule {
             .and_then(|hits| u32::try_from(hits).ok())
             .and_then(Hits::try_new);
         let max = max.or_else(|| Hits::try_new(Hits::MAX)).unwrap_or(Hits::ONE);
-        let hits = self
-            .options
-            .hits
-            .by_request(route.unwrap_or(self.hits), max, method, headers);
+        let base_hits = route.unwrap_or(self.hits);
+        let hits = self.options.hits.by_request(base_hits, max, method, headers);
         hits.max(route.unwrap_or(hits))
     }
 }

@@ -125,9 +125,8 @@ impl FromStr for Selector {
                 let field = field.split_once('=').filter(|(_, value)| !value.is_empty());
                 // The error must not repeat the value, which may be a secret.
                 let Some((name, value)) = field else {
-                    return Err(RuleError(
-                        "invalid header selector: expected `header:NAME=VALUE`".to_owned(),
-                    ));
+                    let problem = "invalid header selector: expected `header:NAME=VALUE`";
+                    return Err(RuleError(problem.to_owned()));
                 };
                 let name = HeaderName::from_str(name).ok();
                 name.map(|name| Self::Header(name, value.to_owned()))

@@ -88,12 +88,8 @@ fn find_price(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
             (price, None) => Some((*price?, false)),
         }
     });
-    known.unwrap_or_else(|| {
-        (
-            prices.values().fold(Price::default(), Price::fieldwise_max),
-            false,
-        )
-    })
+    let highest_price = || prices.values().fold(Price::default(), Price::fieldwise_max);
+    known.unwrap_or_else(|| (highest_price(), false))
 }
 
 /// Returns whether `suffix` is empty or names a snapshot, such as `-2026-01-01` or `-001`. `-5` and `-pro` name other models.

@@ -77,16 +77,8 @@ impl BillingPeriod {
             (Unit::Year, _, Zone::UTC) => Period::Year,
             (unit, first_day, zone) => {
                 let [high, low] = zone.index().to_be_bytes();
-                let bytes = [
-                    PACKED_TAG,
-                    0,
-                    0,
-                    0,
-                    unit as u8,
-                    first_day.unsigned_abs(),
-                    high,
-                    low,
-                ];
+                let day = first_day.unsigned_abs();
+                let bytes = [PACKED_TAG, 0, 0, 0, unit as u8, day, high, low];
                 Period::Every(NonZeroU64::new(u64::from_be_bytes(bytes)).expect("the tag is not zero"))
             }
         }

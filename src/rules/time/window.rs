@@ -198,10 +198,8 @@ impl FromStr for Period {
             return parse_length(text);
         }
         let lower = text.to_ascii_lowercase();
-        let singular = lower
-            .strip_suffix('s')
-            .filter(|unit| !unit.is_empty())
-            .unwrap_or(&lower);
+        let stem = lower.strip_suffix('s').filter(|unit| !unit.is_empty());
+        let singular = stem.unwrap_or(&lower);
         match singular {
             "s" | "sec" => return Ok(Self::Second),
             "min" => return Ok(Self::Minute),
