@@ -62,15 +62,11 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
         item.put_nonempty("tokens", Item::list(&record.location.origin, issuers));
         record.warn_unsupported(&UNSUPPORTED_CREDENTIALS);
         if let Some(plugin) = blocking_plugin(model, index) {
-            let problem = format!(
-                "`{}` may deny access to this consumer and is not supported per consumer",
-                plugin.kind
-            );
-            notes.warn(
-                &plugin.location,
-                problem,
-                "the consumer is skipped, so its credentials are rejected",
-            );
+            let kind = plugin.kind;
+            let problem =
+                format!("`{kind}` may deny access to this consumer and is not supported per consumer");
+            let instead = "the consumer is skipped, so its credentials are rejected";
+            notes.warn(&plugin.location, problem, instead);
         } else {
             items.push(item);
         }
@@ -129,11 +125,9 @@ fn expiry(key: &Record<'_>) -> Option<UnixMillis> {
         Err(_) => None,
     };
     if seconds.is_none() {
-        key.warn(
-            "ttl",
-            "the file does not say when this API key expires",
-            "the key is valid until it is removed, set `ttl` to the expiry in Unix seconds",
-        );
+        let problem = "the file does not say when this API key expires";
+        let instead = "the key is valid until it is removed, set `ttl` to the expiry in Unix seconds";
+        key.warn("ttl", problem, instead);
     }
     seconds.map(|seconds| UnixMillis(seconds.min(EXPIRY_SECONDS_MAX) * 1000))
 }
@@ -165,10 +159,8 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) 
             continue;
         }
         let hash = CredentialHash::of_password(username, password);
-        hashes.push((
-            username,
-            hash_item(&consumer.record.location.origin, hash, password, notes),
-        ));
+        let item = hash_item(&consumer.record.location.origin, hash, password, notes);
+        hashes.push((username, item));
     }
     hashes
 }

@@ -20,12 +20,8 @@ impl<'a> Converter<'_, 'a> {
         let acl = global.iter().copied().find(|plugin| plugin.kind == "acl");
         let mut authenticators = global.clone();
         authenticators.retain(|plugin| AUTH_PLUGINS.contains(&plugin.kind));
-        if let Some(auth) = auth(
-            self.model,
-            &effective_plugins(authenticators),
-            acl,
-            self.diagnostics,
-        ) {
+        let effective = effective_plugins(authenticators);
+        if let Some(auth) = auth(self.model, &effective, acl, self.diagnostics) {
             all.put("auth", auth);
         }
         for plugin in global {
@@ -63,14 +59,8 @@ impl<'a> Converter<'_, 'a> {
         let authenticators = self.auth_plugins(draft.kong_route);
         let acl = self.model.plugin_for("acl", draft.kong_route);
         let is_global = authenticators.iter().chain(&acl).all(|one| one.scope.is_global());
-        if !is_global
-            && let Some(auth) = auth(
-                self.model,
-                &effective_plugins(authenticators),
-                acl,
-                self.diagnostics,
-            )
-        {
+        let (model, notes) = (self.model, self.diagnostics);
+        if !is_global && let Some(auth) = auth(model, &effective_plugins(authenticators), acl, notes) {
             item.put("auth", auth);
         }
         for (kind, key, read) in ROUTE_PLUGINS {
@@ -127,9 +117,8 @@ impl<'a> Converter<'_, 'a> {
             rewrite = strip_rewrite(&record.location, patterns);
         }
         let mut strips = draft.handling == RequestHandling::StripPrefix;
-        for (key, changes) in transformer.map_or(Vec::new(), |plugin| {
-            transformers::request(plugin, self.diagnostics)
-        }) {
+        let transformations = transformer.map(|plugin| transformers::request(plugin, self.diagnostics));
+        for (key, changes) in transformations.unwrap_or_default() {
             if key != "rewrite" {
                 if transformer.is_some_and(|plugin| !plugin.scope.is_global()) {
                     item.put(key, changes);

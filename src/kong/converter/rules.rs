@@ -22,14 +22,10 @@ fn add_coverage<'s>(
     drafts: &[&'s RouteDraft],
 ) -> bool {
     let everybody = Scope::default().consumer_and_group();
-    let audience = plugins
-        .first()
-        .map_or(everybody, |plugin| plugin.scope.consumer_and_group());
-    let is_covered = |draft: &&RouteDraft| {
-        [everybody, audience]
-            .iter()
-            .any(|key| covered.contains(&(*key, &*draft.name)))
-    };
+    let first = plugins.first();
+    let audience = first.map_or(everybody, |plugin| plugin.scope.consumer_and_group());
+    let keys = [everybody, audience];
+    let is_covered = |draft: &&RouteDraft| keys.iter().any(|key| covered.contains(&(*key, &*draft.name)));
     let has_new = !drafts.iter().all(is_covered);
     covered.extend(drafts.iter().map(|draft| (audience, &*draft.name)));
     has_new
@@ -39,10 +35,8 @@ impl<'a> Converter<'_, 'a> {
     /// Writes the rules, with one global sync mode or one per rule.
     pub(super) fn put_rules(&self, document: &mut Item, policies: PolicyMapping) {
         let mut names = UniqueNames::default();
-        let rules = LIMIT_PLUGINS
-            .into_iter()
-            .flat_map(|kind| self.rules(kind, &mut names));
-        let mut rules: Vec<Rule> = rules.collect();
+        let rules_of_kind = |kind| self.rules(kind, &mut names);
+        let mut rules: Vec<Rule> = LIMIT_PLUGINS.into_iter().flat_map(rules_of_kind).collect();
         let Some(first) = rules.first().map(|rule| rule.mode) else {
             return;
         };

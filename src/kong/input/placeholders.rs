@@ -225,12 +225,9 @@ pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
     let mut otherwise = "";
     for found in VARIABLE_PATTERN.captures_iter(text) {
         let (name, remedy) = parse_variable(&found);
-        let (placeholder, name) = (
-            format!("`{}`", sanitize_for_message(&found[0])),
-            format!("`{name}`"),
-        );
+        let name = format!("`{name}`");
         if !names.contains(&name) {
-            placeholders.push(placeholder);
+            placeholders.push(format!("`{}`", sanitize_for_message(&found[0])));
             names.push(name);
             otherwise = remedy;
         }

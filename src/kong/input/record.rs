@@ -217,10 +217,8 @@ impl<'a> Record<'a> {
             "true" | "yes" | "on" | "y" => Some(true),
             "false" | "no" | "off" | "n" => Some(false),
             _ => {
-                let problem = format!(
-                    "invalid value `{}`: expected `true` or `false`",
-                    sanitize_for_message(text)
-                );
+                let shown_text = sanitize_for_message(text);
+                let problem = format!("invalid value `{shown_text}`: expected `true` or `false`");
                 self.error(key, problem, "");
                 None
             }
@@ -244,8 +242,8 @@ impl<'a> Record<'a> {
             Value::Scalar(text) if unresolved_error(text).is_some() => {
                 let (problem, remedy) = unresolved_error(text).unwrap_or_default();
                 let at = node.at(self.location.child(key).path);
-                self.diagnostics
-                    .warn(&at, problem, format!("{instead}: {remedy}"));
+                let instead = format!("{instead}: {remedy}");
+                self.diagnostics.warn(&at, problem, instead);
                 None
             }
             _ => self.scalar(node, &self.location_of(key)),
@@ -280,8 +278,7 @@ impl<'a> Record<'a> {
         };
         let Value::List(nodes) = &node.value else {
             let problem = format!("expected a list, found {}", node.kind());
-            let remedy = "start each item with `- `";
-            self.error(key, problem, remedy);
+            self.error(key, problem, "start each item with `- `");
             return Vec::new();
         };
         let record = |(index, node)| Record::new(node, path.element(index), self.diagnostics);

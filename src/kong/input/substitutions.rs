@@ -112,9 +112,8 @@ impl Substitutions {
     /// Declares that `slice` reaches the output only through [`Self::secret`].
     pub(crate) fn mark_secret(&self, slice: &str) {
         if let Some((expanded, range)) = self.find(slice) {
-            expanded
-                .spans_in(&range)
-                .for_each(|span| span.is_secret.set(true));
+            let spans = expanded.spans_in(&range);
+            spans.for_each(|span| span.is_secret.set(true));
         }
     }
 
@@ -147,14 +146,10 @@ impl Substitutions {
             return secret;
         }
         let name = self.derive_variable(&first.variable, &encoded);
-        self.report(
-            expanded,
-            format!("`{}` cannot be used as it is, so the output reads `{name}`", first.variable),
-            format!(
-                "set `{name}` to the value of this setting, without any header name, parameter name or path{}",
-                encoding.description()
-            ),
-        );
+        let (variable, form) = (&first.variable, encoding.description());
+        let problem = format!("`{variable}` cannot be used as it is, so the output reads `{name}`");
+        let value = "the value of this setting, without any header name, parameter name or path";
+        self.report(expanded, problem, format!("set `{name}` to {value}{form}"));
         let mut secret = Secret::default();
         secret.push_variable(&name, &encoded);
         secret
@@ -217,13 +212,11 @@ impl Substitutions {
             if span.value.is_some() && variables(name).is_none() {
                 on_error(&at, format!("the variable `{name}` is not set"), "set it");
             } else if span.value.is_some() && span.is_vault {
-                on_error(
-                    &at,
-                    format!(
-                        "the vault secret `{name}` would be written into the output, because this setting takes no references"
-                    ),
-                    "replace the reference with its value if it is not secret, or use `weir run --kong`",
-                );
+                let reason = "because this setting takes no references";
+                let problem = format!("the vault secret `{name}` would be written into the output, {reason}");
+                let remedy =
+                    "replace the reference with its value if it is not secret, or use `weir run --kong`";
+                on_error(&at, problem, remedy);
             } else {
                 let problem = format!("the current value or default of `{name}` is written into the output");
                 let remedy = "convert the file again if it changes";

@@ -170,18 +170,15 @@ impl<'a> Model<'a> {
         for (index, upstream) in self.upstreams.iter().enumerate() {
             for record in upstream.record.records("targets") {
                 record.ignore(&TARGET_KEYS);
-                self.targets.push(Target {
-                    record: record.with_defaults(defaults),
-                    upstream: Some(index),
-                });
+                let (record, upstream) = (record.with_defaults(defaults), Some(index));
+                self.targets.push(Target { record, upstream });
             }
         }
         for record in root.records("targets") {
             record.ignore(&TARGET_KEYS);
-            self.targets.push(Target {
-                upstream: resolve_index(&self.upstreams, &record, "upstream"),
-                record: record.with_defaults(defaults),
-            });
+            let upstream = resolve_index(&self.upstreams, &record, "upstream");
+            let record = record.with_defaults(defaults);
+            self.targets.push(Target { record, upstream });
         }
     }
 
@@ -234,17 +231,12 @@ impl<'a> Model<'a> {
             return None;
         };
         let route = self.routes.iter().map(|route| &route.entity);
+        let resolve = |entities: &[Entity<'a>], key| resolve_index(entities, &record, key);
         let scope = Scope {
-            service: parent
-                .service
-                .or(resolve_index(&self.services, &record, "service")),
+            service: parent.service.or(resolve(&self.services, "service")),
             route: parent.route.or(resolve_index(route, &record, "route")),
-            consumer: parent
-                .consumer
-                .or(resolve_index(&self.consumers, &record, "consumer")),
-            group: parent
-                .group
-                .or(resolve_index(&self.groups, &record, "consumer_group")),
+            consumer: parent.consumer.or(resolve(&self.consumers, "consumer")),
+            group: parent.group.or(resolve(&self.groups, "consumer_group")),
         };
         record.ignore(&["protocols", "run_on", "ordering", "partials", "condition"]);
         let is_enabled = record.flag("enabled", true);
@@ -253,10 +245,8 @@ impl<'a> Model<'a> {
             match shared.child(name) {
                 Some(defaults) => config = config.with_defaults(&defaults),
                 None => {
-                    let problem = format!(
-                        "`{}` is not defined in `_plugin_configs`",
-                        sanitize_for_message(name)
-                    );
+                    let shown_name = sanitize_for_message(name);
+                    let problem = format!("`{shown_name}` is not defined in `_plugin_configs`");
                     record.error("_config", problem, "define it, or correct the name");
                 }
             }
@@ -309,11 +299,8 @@ pub(super) fn resolve_index<'e, 'a: 'e>(
     let reference = record.reference(key)?;
     let found = entities.into_iter().position(|entity| entity.matches(reference));
     if found.is_none() {
-        let problem = format!(
-            "unknown {} `{}`",
-            key.replace('_', " "),
-            sanitize_for_message(reference)
-        );
+        let kind = key.replace('_', " ");
+        let problem = format!("unknown {kind} `{}`", sanitize_for_message(reference));
         let remedy = "correct the name or add the entity, and merge partial files first";
         record.error(key, problem, remedy);
     }

@@ -95,9 +95,8 @@ fn put_acl_groups(acl: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
         notes.error(&config.location, "the `acl` plugin has no groups", remedy);
         return;
     }
-    let callers = groups
-        .into_iter()
-        .map(|group| format!("group:{}", groups::header_safe_name(group)));
+    let names = groups.into_iter();
+    let callers = names.map(|group| format!("group:{}", groups::header_safe_name(group)));
     item.put(key, Item::texts(&config.location.origin, callers));
 }
 
@@ -116,22 +115,18 @@ fn token_sources(config: &Record<'_>) -> Vec<String> {
         other => format!("jwt:header:{other}"),
     };
     let headers = names("header_names", "authorization").into_iter().map(header);
-    let cookies = names("cookie_names", "")
-        .into_iter()
-        .map(|name| format!("jwt:cookie:{name}"));
-    let parameters = names("uri_param_names", "jwt")
-        .into_iter()
-        .map(|name| format!("jwt:query:{name}"));
+    let cookie_names = names("cookie_names", "").into_iter();
+    let cookies = cookie_names.map(|name| format!("jwt:cookie:{name}"));
+    let parameter_names = names("uri_param_names", "jwt").into_iter();
+    let parameters = parameter_names.map(|name| format!("jwt:query:{name}"));
     headers.chain(cookies).chain(parameters).collect()
 }
 
 /// Builds the `tokens` section, with the claim checks of `jwt`.
 fn token_settings(config: &Record<'_>) -> Item {
     let mut settings = Item::section(&config.location.origin);
-    settings.set_some(
-        "issuer_claim",
-        config.text("key_claim_name").filter(|claim| *claim != "iss"),
-    );
+    let issuer_claim = config.text("key_claim_name").filter(|claim| *claim != "iss");
+    settings.set_some("issuer_claim", issuer_claim);
     let claims = config.texts("claims_to_verify");
     if claims.contains(&"nbf") {
         // Kong tolerates no clock skew.
@@ -162,11 +157,9 @@ fn key_sources(config: &Record<'_>) -> Vec<String> {
     ];
     let sources = sources.into_iter().filter(|(_, is_on)| *is_on);
     if config.flag("key_in_body", false) {
-        config.warn(
-            "key_in_body",
-            "API keys in the request body are not supported",
-            "clients must send them in a header or query parameter",
-        );
+        let problem = "API keys in the request body are not supported";
+        let instead = "clients must send them in a header or query parameter";
+        config.warn("key_in_body", problem, instead);
     }
     let for_name = |name: &str| {
         let name = name.to_owned();
@@ -185,11 +178,8 @@ fn anonymous_name<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -
     };
     let name = model.consumers[index].name;
     if let Some(plugin) = blocking_plugin(model, index) {
-        let problem = format!(
-            "`{}` may deny access to consumer `{}`",
-            plugin.kind,
-            sanitize_for_message(name)
-        );
+        let (kind, consumer) = (plugin.kind, sanitize_for_message(name));
+        let problem = format!("`{kind}` may deny access to consumer `{consumer}`");
         config.warn("anonymous", problem, "unauthenticated requests get 401");
         return None;
     }

@@ -72,11 +72,8 @@ pub(crate) fn rule(
             "redis_server_name",
         ]);
         // Before Kong 3.0, the default policy was `cluster`.
-        let default = if model.has_implicit_regex {
-            "cluster"
-        } else {
-            "local"
-        };
+        let is_legacy = model.has_implicit_regex;
+        let default = if is_legacy { "cluster" } else { "local" };
         let policy = config.text("policy").unwrap_or(default);
         if !["local", "cluster", "redis"].contains(&policy) {
             let problem = format!("unknown policy `{}`", sanitize_for_message(policy));

@@ -52,10 +52,8 @@ pub(crate) fn termination_response(plugin: &Plugin<'_>) -> Option<Item> {
     let content_type = config.text("content_type");
     for key in ["trigger", "echo_trigger"] {
         if let Some(trigger) = config.text(key) {
-            let problem = format!(
-                "termination on trigger `{}` is not supported",
-                sanitize_for_message(trigger)
-            );
+            let shown_trigger = sanitize_for_message(trigger);
+            let problem = format!("termination on trigger `{shown_trigger}` is not supported");
             let instead = "all requests are forwarded, add a separate route to match the trigger";
             config.warn(key, problem, instead);
             return None;

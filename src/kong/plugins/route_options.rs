@@ -32,10 +32,8 @@ fn user_agents(plugin: &Plugin<'_>) -> Option<Item> {
             .into_iter()
             .partition(|pattern| AgentPattern::try_new(pattern).is_ok());
         for pattern in unknown {
-            let problem = format!(
-                "unsupported regular expression `{}`",
-                sanitize_for_message(pattern)
-            );
+            let shown_pattern = sanitize_for_message(pattern);
+            let problem = format!("unsupported regular expression `{shown_pattern}`");
             config.warn(key, problem, "the pattern is skipped");
         }
         item.put_texts(key, known);
@@ -124,9 +122,8 @@ fn cors(plugin: &Plugin<'_>) -> Option<Item> {
 /// Converts a CORS origin. Kong treats anything but a plain host or URL as a regular expression, and matches a value without a
 /// colon against the host only.
 fn origin_item(text: &str, origin: &Origin) -> Item {
-    let is_plain = text
-        .bytes()
-        .all(|b| b.is_ascii_alphanumeric() || b".:/-".contains(&b));
+    let mut bytes = text.bytes();
+    let is_plain = bytes.all(|b| b.is_ascii_alphanumeric() || b".:/-".contains(&b));
     let escaped = regex::escape(text);
     let pattern = match text.contains(':') {
         true if is_plain => return Item::text(origin, text.trim_end_matches('/')),
@@ -165,9 +162,7 @@ fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
 
 fn body_bytes_max(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
-    let size = config
-        .parse::<u64>("allowed_payload_size", "integer")
-        .unwrap_or(128);
+    let size: u64 = config.parse("allowed_payload_size", "integer").unwrap_or(128);
     let unit = match config.text("size_unit").unwrap_or("megabytes") {
         "bytes" => 1,
         "kilobytes" => 1 << 10,

@@ -38,10 +38,8 @@ struct Change<'a> {
 pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static str, Item)> {
     let config = &plugin.config;
     if let Some(method) = config.text("http_method") {
-        let problem = format!(
-            "changing the method to {} is not supported",
-            sanitize_for_message(method)
-        );
+        let shown_method = sanitize_for_message(method);
+        let problem = format!("changing the method to {shown_method} is not supported");
         config.warn("http_method", problem, "the method is unchanged");
     }
     let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
@@ -59,7 +57,7 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static
     }
     // `path_template` converts a templated URI.
     rewrite.set_some("path", uri.filter(|uri| !has_template(uri)));
-    let headers = supported_changes(config, headers, notes);
+    let headers = supported_changes(config, headers);
     let headers = section(config, &headers, is_same_header, Direction::Request, notes);
     let query = changes(&parts, "querystring", Direction::Request, notes);
     // Query parameter names are case-sensitive.
@@ -81,9 +79,8 @@ pub(crate) fn remove_headers(mut changes: Item, fields: &[&str]) -> Item {
         let mut kinds = kinds.iter().filter_map(|kind| changes.get(kind));
         kinds.any(|kind| kind.keys().any(|name| is_same_header(name, field)))
     };
-    let fields = fields
-        .iter()
-        .filter(|field| !is_changed(field) && header_change_error(field, "").is_none());
+    let is_removable = |field: &str| !is_changed(field) && header_change_error(field, "").is_none();
+    let fields = fields.iter().filter(|field| is_removable(field));
     let removed: Vec<_> = fields.map(|field| field.to_ascii_lowercase()).collect();
     changes.extend("remove", removed);
     changes
@@ -94,7 +91,7 @@ pub(crate) fn response(plugin: &Plugin<'_>) -> Option<Item> {
     let (config, notes) = (&plugin.config, plugin.config.diagnostics);
     let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
     let changes = changes(&parts, "headers", Direction::Response, notes);
-    let changes = supported_changes(config, changes, notes);
+    let changes = supported_changes(config, changes);
     let mut item = section(config, &changes, is_same_header, Direction::Response, notes);
     finish(config, &parts, notes);
     if item.is_empty() {
@@ -170,11 +167,8 @@ fn changes<'a>(
 }
 
 /// Returns the header `changes` that Weir supports, and reports the others.
-fn supported_changes<'a>(
-    config: &Record<'_>,
-    changes: Vec<Change<'a>>,
-    notes: &Diagnostics,
-) -> Vec<Change<'a>> {
+fn supported_changes<'a>(config: &Record<'_>, changes: Vec<Change<'a>>) -> Vec<Change<'a>> {
+    let notes = config.diagnostics;
     let is_valid = |change: &Change<'_>| {
         let problem = match change.kind {
             "rename" => {
@@ -191,10 +185,8 @@ fn supported_changes<'a>(
 }
 
 fn report_template(record: &Record<'_>, name: &str, notes: &Diagnostics) {
-    let problem = format!(
-        "unsupported template in the value of `{}`",
-        sanitize_for_message(name)
-    );
+    let shown_name = sanitize_for_message(name);
+    let problem = format!("unsupported template in the value of `{shown_name}`");
     notes.warn(&record.location, problem, "this transformation is skipped");
 }
 
@@ -278,11 +270,7 @@ fn combine_changes<'a>(same_name: &[&Change<'a>]) -> NetChanges<'a> {
         } else {
             vec![("set", first(new))]
         };
-        let is_lossy = if default.is_empty() {
-            added.len() > 1
-        } else {
-            !added.is_empty()
-        };
+        let is_lossy = added.len() > usize::from(default.is_empty());
         return NetChanges { changes, is_lossy };
     }
     if !renamed.is_empty() {

@@ -90,9 +90,8 @@ fn split_route(
     let protocols = record.texts("protocols");
     let status = record.parse("https_redirect_status_code", "status");
     let (open, closed) = conditions.matches();
-    let (prefixes, mut patterns): (Vec<_>, Vec<_>) = open
-        .into_iter()
-        .partition(|matcher| matches!(matcher.path, Path::Prefix(_)));
+    let is_prefix = |matcher: &Matcher| matches!(matcher.path, Path::Prefix(_));
+    let (prefixes, mut patterns): (Vec<_>, Vec<_>) = open.into_iter().partition(is_prefix);
     let mut drafts = Vec::new();
     let mut add = |name: String, handling: RequestHandling, matches: Vec<Matcher>| {
         drafts.push(RouteDraft {
@@ -105,11 +104,8 @@ fn split_route(
         });
     };
     if !closed.is_empty() {
-        add(
-            names.unique(&format!("{name}-closed")),
-            RequestHandling::Reject,
-            closed,
-        );
+        let closed_name = names.unique(&format!("{name}-closed"));
+        add(closed_name, RequestHandling::Reject, closed);
     }
     if prefixes.is_empty() && patterns.is_empty() {
         return drafts;
@@ -121,11 +117,8 @@ fn split_route(
         };
         let matches = prefixes.iter().chain(&patterns).map(plain).collect();
         let http_name = names.unique(&format!("{name}-http"));
-        add(
-            http_name,
-            RequestHandling::RedirectToHttps(status.unwrap_or(426)),
-            matches,
-        );
+        let redirect = RequestHandling::RedirectToHttps(status.unwrap_or(426));
+        add(http_name, redirect, matches);
     }
     let transformer = model.plugin_for("request-transformer", route);
     if patterns.len() > 1 && transformer.is_some_and(has_path_template) {
@@ -152,11 +145,8 @@ fn split_route(
         (true, false, false) => {
             let regex_name = names.unique(&format!("{name}-regex"));
             add(name, prefix_handling, prefixes);
-            add(
-                regex_name,
-                RequestHandling::StripRegex(regexes(&patterns)),
-                patterns,
-            );
+            let regex_handling = RequestHandling::StripRegex(regexes(&patterns));
+            add(regex_name, regex_handling, patterns);
         }
     }
     drafts

@@ -93,10 +93,8 @@ impl Conditions {
         let pattern = Path::Regex(String::new());
         let open = self.paths.iter().map(|path| self.matcher(path, path));
         // Closed prefixes replace regular expressions, so they rank like them.
-        let closed = self
-            .rejected_paths
-            .iter()
-            .map(|path| self.matcher(path, &pattern));
+        let rejected_paths = self.rejected_paths.iter();
+        let closed = rejected_paths.map(|path| self.matcher(path, &pattern));
         if self.rejects_all {
             (Vec::new(), open.chain(closed).collect())
         } else {
@@ -204,10 +202,8 @@ impl MatchReader<'_> {
         let is_known = |(_, pattern): &(String, Secret)| Pattern::try_new(&pattern.text).is_ok();
         let (mut headers, unknown): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_known);
         for (name, _) in &unknown {
-            let problem = format!(
-                "unsupported regular expression for header `{}`",
-                sanitize_for_message(name)
-            );
+            let shown_name = sanitize_for_message(name);
+            let problem = format!("unsupported regular expression for header `{shown_name}`");
             self.report_unsupported(record, "headers", problem);
             is_closed = true;
         }
@@ -277,10 +273,8 @@ impl MatchReader<'_> {
                 push_unique(&mut paths, Path::Regex(pattern.clone()));
                 continue;
             };
-            let problem = format!(
-                "unsupported regular expression `{}`: {error}",
-                sanitize_for_message(text)
-            );
+            let shown_text = sanitize_for_message(text);
+            let problem = format!("unsupported regular expression `{shown_text}`: {error}");
             let instead = if self.is_protected {
                 let beginning = literal_prefix(pattern);
                 let instead = format!(
@@ -326,10 +320,8 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
         let text = text.to_ascii_lowercase();
         let is_at_an_end = !text.trim_start_matches('*').trim_end_matches('*').contains('*');
         if !is_at_an_end {
-            let problem = format!(
-                "host `{}` has a wildcard in the middle",
-                sanitize_for_message(&text)
-            );
+            let shown_text = sanitize_for_message(&text);
+            let problem = format!("host `{shown_text}` has a wildcard in the middle");
             let remedy = "put the wildcard at the start or end, as Kong requires";
             notes.error(at, problem, remedy);
         }
@@ -338,10 +330,8 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
             None => (text.clone(), None),
         };
         if let Some(port) = port {
-            let problem = format!(
-                "matching by port ({}) is not supported",
-                sanitize_for_message(port)
-            );
+            let shown_port = sanitize_for_message(port);
+            let problem = format!("matching by port ({shown_port}) is not supported");
             notes.warn(at, problem, "the route matches the host on any port");
         }
         if let Some(end) = host.strip_prefix('*') {

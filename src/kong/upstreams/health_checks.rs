@@ -28,9 +28,8 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
     healthy.ignore(&["http_statuses"]);
     active.ignore(&["concurrency", "https_verify_certificate", "https_sni", "headers"]);
     let interval = |section: &Record<'_>| {
-        section
-            .parse::<f64>("interval", "number of seconds")
-            .filter(|interval| *interval > 0.0)
+        let seconds = section.parse::<f64>("interval", "number of seconds");
+        seconds.filter(|interval| *interval > 0.0)
     };
     let intervals = [interval(&healthy), interval(&unhealthy)];
     let shortest = intervals.into_iter().flatten().min_by(f64::total_cmp);
@@ -51,27 +50,21 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
         return;
     };
     if kind == "tcp" {
-        let instead = format!(
-            "Weir requests `{}` from each server and accepts any response",
-            sanitize_for_message(path)
-        );
+        let shown_path = sanitize_for_message(path);
+        let instead = format!("Weir requests `{shown_path}` from each server and accepts any response");
         active.warn("type", "TCP health checks are not supported", instead);
     }
     let mut health = Item::section(&active.location.origin);
     let target = Secret::literal(path).concat(notes.substitutions.secret(query, Encoding::Plain));
     health.put("path", Item::secret(&active.location.origin, target));
     health.set("interval", format_seconds(interval));
-    health.set(
-        "timeout",
-        format_seconds(timeout.filter(|timeout| !timeout.is_nan()).unwrap_or(1.0)),
-    );
+    let timeout = timeout.filter(|timeout| !timeout.is_nan()).unwrap_or(1.0);
+    health.set("timeout", format_seconds(timeout));
     health.set("healthy_after", successes.clamp(1, 100));
     health.set("unhealthy_after", failures.clamp(1, 100));
     let failed = if checks_statuses { failed } else { BTreeSet::new() };
-    health.put(
-        "statuses",
-        Item::texts(&active.location.origin, healthy_ranges(&failed)),
-    );
+    let healthy_statuses = Item::texts(&active.location.origin, healthy_ranges(&failed));
+    health.put("statuses", healthy_statuses);
     item.put("health", health);
 }
 
@@ -88,10 +81,8 @@ fn put_ejection(passive: &Record<'_>, item: &mut Item) {
     let mut ejection = Item::section(&passive.location.origin);
     ejection.set("failures", failures);
     // Other statuses are client errors, for which Weir does not eject a server.
-    let statuses: Vec<_> = statuses
-        .into_iter()
-        .filter(|status| *status == 429 || *status >= 500)
-        .collect();
+    let mut statuses = Vec::from_iter(statuses);
+    statuses.retain(|status| *status == 429 || *status >= 500);
     if failures > 0 && !statuses.is_empty() {
         ejection.put("statuses", Item::texts(&passive.location.origin, statuses));
     }
@@ -112,10 +103,7 @@ fn statuses(unhealthy: &Record<'_>, default: &[u16]) -> BTreeSet<u16> {
 fn healthy_ranges(failed: &BTreeSet<u16>) -> Vec<String> {
     let mut ranges = Vec::new();
     let mut first = *FINAL_STATUSES.start();
-    let ends = failed
-        .iter()
-        .copied()
-        .filter(|status| FINAL_STATUSES.contains(status));
+    let ends = failed.range(FINAL_STATUSES).copied();
     for end in ends.chain([FINAL_STATUSES.end() + 1]) {
         match end - first {
             0 => {}

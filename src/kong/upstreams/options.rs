@@ -35,10 +35,8 @@ pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Diagnos
     }
     let instead = "set `total_timeout` to limit slow writes to the upstream";
     if let Some(text) = record.text("write_timeout").filter(|text| *text != "60000") {
-        let problem = format!(
-            "a write timeout (`{}`) is not supported",
-            sanitize_for_message(text)
-        );
+        let shown_text = sanitize_for_message(text);
+        let problem = format!("a write timeout (`{shown_text}`) is not supported");
         notes.warn_harmless(&record.location_of("write_timeout"), problem, instead);
     }
 }

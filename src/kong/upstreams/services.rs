@@ -144,7 +144,7 @@ fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Opti
         _ => "http",
     };
     let address = match record.text("url") {
-        Some(url) => parse_url(record, scheme, url, notes),
+        Some(url) => parse_url(record, scheme, url),
         None => {
             let default_port = if scheme == "https" { 443 } else { 80 };
             let port = record.parse("port", "port").filter(|port| *port != default_port);
@@ -172,12 +172,8 @@ fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Opti
     Some(address)
 }
 
-fn parse_url<'a>(
-    record: &Record<'a>,
-    scheme: &'static str,
-    url: &'a str,
-    notes: &Diagnostics,
-) -> ServiceUrl<'a> {
+fn parse_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str) -> ServiceUrl<'a> {
+    let notes = record.diagnostics;
     let at = record.location_of("url");
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let (rest, query) = rest.split_at(rest.find(['?', '#']).unwrap_or(rest.len()));
@@ -214,11 +210,8 @@ fn parse_url<'a>(
 /// Returns the URL of `authority` with the scheme and path of the service.
 fn url(address: &ServiceUrl<'_>, authority: &str) -> String {
     let path = address.path.trim_end_matches('/');
-    let slash = if path.is_empty() || path == address.path {
-        ""
-    } else {
-        "/"
-    };
+    let has_trailing_slash = !path.is_empty() && path != address.path;
+    let slash = if has_trailing_slash { "/" } else { "" };
     format!("{}://{authority}{path}{slash}", address.scheme)
 }
 
@@ -240,9 +233,8 @@ fn targets(
             notes.error(&record.location, problem, "set `target: HOST:PORT`");
             continue;
         };
-        let has_port = target
-            .rsplit_once(':')
-            .is_some_and(|(host, _)| !host.contains(':') || host.ends_with(']'));
+        let parts = target.rsplit_once(':');
+        let has_port = parts.is_some_and(|(host, _)| !host.contains(':') || host.ends_with(']'));
         let authority = if has_port {
             target.to_owned()
         } else {
