@@ -142,10 +142,8 @@ impl TableChecker {
                     && node.limiter.counters().find(&touched.row).is_none()
                 {
                     history.lost_rows.insert(touched.row);
-                    let group_max = history
-                        .max_total_by_group
-                        .entry(group_key(&touched.row))
-                        .or_default();
+                    let group = group_key(&touched.row);
+                    let group_max = history.max_total_by_group.entry(group).or_default();
                     *group_max = group_max.saturating_add(claimed);
                 }
             }
@@ -158,9 +156,8 @@ impl TableChecker {
 
     /// Returns whether any node has evicted `row`. That node then relays the row's log positions as empty.
     pub(crate) fn was_evicted(&self, row: &RowKey) -> bool {
-        self.histories
-            .values()
-            .any(|history| history.lost_rows.contains(row))
+        let mut histories = self.histories.values();
+        histories.any(|history| history.lost_rows.contains(row))
     }
 
     fn check_row(&mut self, node: &Node, oracle: &Oracle, row: &RowKey, now: Duration) -> Result<(), String> {
@@ -205,10 +202,8 @@ impl TableChecker {
         }
         let released = history.published_counts.get(row).copied().unwrap_or(0);
         if view.own < released && !history.lost_rows.contains(row) {
-            return Err(format!(
-                "{me} released {released} of {row:?} and counts {}",
-                view.own
-            ));
+            let own = view.own;
+            return Err(format!("{me} released {released} of {row:?} and counts {own}"));
         }
         let total = view.own.saturating_add(view.peers);
         let before = history.totals.insert(*row, total).unwrap_or_default();
@@ -225,9 +220,8 @@ impl ReplicaHistory {
     /// Records the rows that have disappeared from the node's table.
     fn record_evictions(&mut self, node: &Node) {
         let counters = node.limiter.counters();
-        let gone = self
-            .entries
-            .extract_if(.., |_, entry| counters.view(entry.row).is_none());
+        let is_gone = |entry: &TableEntry| counters.view(entry.row).is_none();
+        let gone = self.entries.extract_if(.., |_, entry| is_gone(entry));
         self.lost_rows.extend(gone.map(|(row, _)| row));
     }
 
@@ -269,17 +263,14 @@ pub(crate) fn check_memory(
 ) -> Result<(), String> {
     // A table has up to three slots per row, and an evicted row is remembered until its slot is reused.
     let slots = (capacity + capacity / 2).next_power_of_two();
+    let origins_max = 1 + replicas + kept.origins_with_rows + forged;
     let bounds = [
         ("rows", kept.rows, slots),
         // Half of the entries of a long window, or a few hundred, may be vacant before they are compacted. An ended window is
         // not compacted during the two seconds for which it is retained.
         ("rows listed", kept.listed, 4 * slots + 512 * kept.windows.max(1)),
         ("windows", kept.windows, kept.rows + 16),
-        (
-            "origins",
-            kept.origins,
-            1 + replicas + kept.origins_with_rows + forged,
-        ),
+        ("origins", kept.origins, origins_max),
         ("log entries", kept.log_entries, 2 * (LOG_SLOTS_MIN + 2 * slots)),
         ("pending rows", kept.pending, 2 * (capacity + LOG_SLOTS_MIN)),
         ("received stretches", kept.received, 256 + 2),

@@ -74,11 +74,8 @@ impl FromStr for Pattern {
     fn from_str(text: &str) -> Result<Self, RuleError> {
         let all = [Self::Even, Self::Zipf, Self::One, Self::Burst];
         let found = all.into_iter().find(|pattern| pattern.to_string() == text);
-        found.ok_or_else(|| {
-            RuleError(format!(
-                "unknown pattern `{text}`: expected `even`, `zipf`, `one` or `burst`"
-            ))
-        })
+        let expected = "`even`, `zipf`, `one` or `burst`";
+        found.ok_or_else(|| RuleError(format!("unknown pattern `{text}`: expected {expected}")))
     }
 }
 
@@ -253,16 +250,12 @@ impl Plan {
     fn duration(&self) -> Result<Duration, PlanError> {
         let window = self.limit.period.nominal().min(Duration::from_secs(60));
         let is_window = self.limit.is_window();
-        let duration = self
-            .duration
-            .unwrap_or(if is_window { window } else { WINDOWLESS_DURATION });
+        let default = if is_window { window } else { WINDOWLESS_DURATION };
+        let duration = self.duration.unwrap_or(default);
         let most = Duration::from_secs_f64(REQUESTS_MAX / f64::from(self.rate.max(1)));
         if duration > most {
-            return Err(PlanError::Requests {
-                rate: self.rate,
-                duration,
-                most,
-            });
+            let rate = self.rate;
+            return Err(PlanError::Requests { rate, duration, most });
         }
         Ok(duration)
     }
@@ -279,11 +272,8 @@ impl Plan {
         let default = u32::try_from(most.min(100)).unwrap_or(100);
         let clients = self.clients.unwrap_or(default);
         if u64::from(clients) > most {
-            return Err(PlanError::Clients {
-                clients,
-                nodes: self.nodes,
-                most,
-            });
+            let nodes = self.nodes;
+            return Err(PlanError::Clients { clients, nodes, most });
         }
         Ok(clients)
     }
@@ -355,10 +345,8 @@ impl PlanRun<'_> {
                 checked += DATAGRAM_CHECK_INTERVAL;
                 self.world.run_until(checked)?;
                 if self.world.datagrams_sent() > DATAGRAMS_MAX {
-                    return Err(PlanError::Datagrams {
-                        at: checked - start,
-                        duration: self.duration,
-                    });
+                    let (at, duration) = (checked - start, self.duration);
+                    return Err(PlanError::Datagrams { at, duration });
                 }
             }
             self.world.run_until(until)?;
@@ -371,10 +359,8 @@ impl PlanRun<'_> {
 
     fn offer(&mut self, node: usize, key: KeyHash) -> Result<(), PlanError> {
         if let Some(exact) = &self.initial_limiter {
-            let (limiter, admitted) = self
-                .exact_limiters
-                .entry(key)
-                .or_insert_with(|| (exact.clone(), 0));
+            let entry = self.exact_limiters.entry(key);
+            let (limiter, admitted) = entry.or_insert_with(|| (exact.clone(), 0));
             *admitted += u64::from(limiter.try_admit(self.world.now()));
         } else {
             let period = self.plan.limit.period;
@@ -385,11 +371,8 @@ impl PlanRun<'_> {
             };
             *self.offered_by_row.entry(row).or_default() += 1;
         }
-        let charge = Charge {
-            rule: 0,
-            key,
-            hits: Hits::ONE,
-        };
+        let hits = Hits::ONE;
+        let charge = Charge { rule: 0, key, hits };
         let wait = WaitLimits::for_tokens(TOKEN_WAIT, 2 * self.plan.delay);
         self.world
             .arrive_with_duration(node, Request::single(charge, wait), self.upstream_delay)?;
@@ -418,11 +401,8 @@ impl PlanRun<'_> {
             return (ideal, ratios.fold(0.0, f64::max));
         }
         let limit = self.plan.limit.limit.hits();
-        let ideal = self
-            .offered_by_row
-            .values()
-            .map(|offered| (*offered).min(limit))
-            .sum();
+        let offered_counts = self.offered_by_row.values();
+        let ideal = offered_counts.map(|offered| (*offered).min(limit)).sum();
         let oracle = &self.world.oracle;
         let most = self.offered_by_row.keys().map(|row| oracle.admitted(row)).max();
         (ideal, most.unwrap_or(0) as f64 / limit as f64)

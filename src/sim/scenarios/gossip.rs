@@ -271,11 +271,8 @@ fn drive(world: &mut World, schedule: &Schedule) -> Result<ScheduleReport, Viola
         if let Some(node) = alive.get(*choice as usize % alive.len().max(1)) {
             let key =
                 KeyHash(u128::from(*client).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1);
-            let charge = Charge {
-                rule: 0,
-                key,
-                hits: Hits::ONE,
-            };
+            let hits = Hits::ONE;
+            let charge = Charge { rule: 0, key, hits };
             world.arrive(*node, Request::single(charge, Duration::ZERO))?;
         }
     }

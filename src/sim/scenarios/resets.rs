@@ -207,23 +207,16 @@ impl ResetRun {
     /// Checks that all nodes agree on the resets, and know at least the resets and hits of live nodes.
     fn check_converged(&self) -> Result<(), Violation> {
         let alive = self.world.alive();
-        let living = |replica: &ReplicaId| {
-            alive
-                .iter()
-                .any(|node| self.world.node(*node).replica == *replica)
-        };
+        let nodes = || alive.iter().map(|node| self.world.node(*node));
+        let living = |replica: &ReplicaId| nodes().any(|node| node.replica == *replica);
         for (client, history) in &self.clients {
-            let resets = alive
-                .iter()
-                .map(|node| known_resets(self.world.node(*node), self.rule_and_window(), *client));
+            let resets = nodes().map(|node| known_resets(node, self.rule_and_window(), *client));
             let resets: Vec<u64> = resets.collect();
             let surviving = history.resets.iter().filter(|(by, _)| living(by));
             let least: u64 = surviving.map(|(_, n)| n).sum();
             let all: u64 = history.resets.values().sum();
-            if resets
-                .iter()
-                .any(|known| *known != resets[0] || !(least..=all).contains(known))
-            {
+            let is_wrong = |known: &u64| *known != resets[0] || !(least..=all).contains(known);
+            if resets.iter().any(is_wrong) {
                 let what = format!("of {least} to {all} resets of {client} the nodes know {resets:?}");
                 return Err(self.world.violation(what));
             }
@@ -253,10 +246,8 @@ impl ResetRun {
         };
         // If a reset was lost with its node, the client still has its counts.
         let first_node = self.world.node(self.world.alive()[0]);
-        let was_reset = self
-            .clients
-            .iter()
-            .filter(|(client, _)| known_resets(first_node, (rule, window), **client) > 0);
+        let clients = self.clients.iter();
+        let was_reset = clients.filter(|(client, _)| known_resets(first_node, (rule, window), **client) > 0);
         let rows = (1..).zip(was_reset).map(|(version, (client, _))| DeltaRow {
             version,
             subject: None,

@@ -29,10 +29,8 @@ impl World {
             for (replica, truth) in admitted {
                 let owner = alive.iter().find(|node| self.nodes[**node].replica == *replica);
                 let released = owner.map(|node| self.published_count(*node, row));
-                let held: Vec<u64> = counts
-                    .iter()
-                    .map(|c| c.get(replica).copied().unwrap_or(0))
-                    .collect();
+                let held = counts.iter().map(|c| c.get(replica).copied().unwrap_or(0));
+                let held: Vec<u64> = held.collect();
                 let most = held.iter().copied().max().unwrap_or(0);
                 let holders = alive.iter().zip(&held);
                 let relayed = holders.filter(|(node, _)| self.relays_whole_log(**node, replica));
@@ -67,19 +65,16 @@ impl World {
         };
         let replicas = at.replication.replicas();
         let total = view.own + view.peers;
-        let held_back =
-            self.config
-                .significance
-                .is_held_back(view.own, total, view.limit.unwrap_or(0), replicas);
+        let thresholds = &self.config.significance;
+        let held_back = thresholds.is_held_back(view.own, total, view.limit.unwrap_or(0), replicas);
         if held_back { view.published } else { view.own }
     }
 
     fn counts(&self, node: usize, row: &RowKey) -> BTreeMap<ReplicaId, u64> {
         let node = &self.nodes[node];
         let found = node.limiter.counters().find(row);
-        found
-            .map(|found| node.replication.counts(found).into_iter().collect())
-            .unwrap_or_default()
+        let counts = found.map(|found| node.replication.counts(found));
+        counts.into_iter().flatten().collect()
     }
 
     /// Checks convergence when tables overflow and nodes store different rows. Each node must confirm the whole log of every
@@ -132,9 +127,8 @@ impl World {
     }
 
     fn is_hostile(&self, replica: &ReplicaId) -> bool {
-        self.nodes
-            .iter()
-            .any(|node| node.is_hostile && node.replica == *replica)
+        let mut nodes = self.nodes.iter();
+        nodes.any(|node| node.is_hostile && node.replica == *replica)
     }
 
     /// Checks that each node has the log entries that it has confirmed, with at least their published counts. A row is exempt
@@ -164,10 +158,8 @@ impl World {
         let faults = self.faults();
         let is_lossless = faults.evicted + faults.refused == 0;
         let mut promised: BTreeMap<(&RowKey, &ReplicaId), (u64, &PublishedRow)> = BTreeMap::new();
-        let entries = history
-            .log
-            .iter()
-            .flat_map(|(at, rows)| rows.iter().map(move |row| (*at, row)));
+        let log = history.log.iter();
+        let entries = log.flat_map(|(at, rows)| rows.iter().map(move |row| (*at, row)));
         for (version, row) in entries.filter(|(at, _)| !is_lossless || *at <= claim.confirmed) {
             promised.insert((&row.row, &row.owner), (version, row));
         }

@@ -104,7 +104,7 @@ impl World {
     #[must_use]
     pub fn alive(&self) -> Vec<usize> {
         (0..self.nodes.len())
-            .filter(|index| self.nodes[*index].alive && !self.nodes[*index].is_hostile)
+            .filter(|node| self.is_alive(*node))
             .collect()
     }
 
@@ -215,10 +215,8 @@ impl World {
                 window: state.window,
                 key: at.limiter.counters().present_key(id, state.window, key),
             };
-            touched.push(TouchedRow {
-                row,
-                count_in_frame: None,
-            });
+            let count_in_frame = None;
+            touched.push(TouchedRow { row, count_in_frame });
         }
         if decision.outcome == Outcome::Admitted {
             for touched in &touched {
@@ -266,14 +264,11 @@ impl World {
         let windows = windows.map_err(|error| self.violation(error.to_string()))?;
         let mut touched = Vec::new();
         for state in &windows {
-            let row = at.limiter.rules()[rule]
-                .id(state.period)
-                .resets_of(key, state.window);
+            let id = at.limiter.rules()[rule].id(state.period);
+            let row = id.resets_of(key, state.window);
             self.oracle.count(row, &at.replica, 1);
-            touched.push(TouchedRow {
-                row,
-                count_in_frame: None,
-            });
+            let count_in_frame = None;
+            touched.push(TouchedRow { row, count_in_frame });
         }
         self.add_trace(|| format!("n{node} resets key {:x}", key.0 & 0xffff));
         self.nodes[node].replication.handle_local_change(now);
@@ -300,9 +295,8 @@ impl World {
     }
 
     pub(super) fn is_alive(&self, node: usize) -> bool {
-        self.nodes
-            .get(node)
-            .is_some_and(|node| node.alive && !node.is_hostile)
+        let node = self.nodes.get(node);
+        node.is_some_and(|node| node.alive && !node.is_hostile)
     }
 
     pub(super) fn node_config(&self) -> NodeConfig {
@@ -346,9 +340,8 @@ impl World {
             return;
         }
         let seems_dead = |peer: &Node| {
-            peer.cpu
-                .as_ref()
-                .is_some_and(|cpu| cpu.is_declared_dead(self.now))
+            let cpu = peer.cpu.as_ref();
+            cpu.is_some_and(|cpu| cpu.is_declared_dead(self.now))
         };
         let live: Vec<_> = (0..self.nodes.len())
             .filter(|peer| self.nodes[*peer].alive && !seems_dead(&self.nodes[*peer]))

@@ -242,9 +242,8 @@ fn exhaust_limit(
     let window = period.window_at(period.window_at(world.true_wall_time()).end);
     let skew = roster_skew(schedule);
     let begins = world.now() + window.start.since(world.true_wall_time()) + skew / 2;
-    let span = period
-        .nominal()
-        .saturating_sub(skew + WINDOW_END_MARGIN + schedule.wait);
+    let margin = skew + WINDOW_END_MARGIN + schedule.wait;
+    let span = period.nominal().saturating_sub(margin);
     let (hits, client) = (schedule.hits, 1_000_000);
     let count = (limit * OVERLOAD_FACTOR).div_ceil(u64::from(hits));
     let node = rng.random();
@@ -280,11 +279,8 @@ fn exhaust_limit(
     let nodes = world.serving().len() as u64;
     let has_long_wait = schedule.wait >= Duration::from_millis(20);
     let is_large = limit >= 100 * nodes && schedule.spread != Spread::Burst && hits == 1;
-    let needed = if has_long_wait {
-        spendable
-    } else {
-        spendable * 99 / 100
-    };
+    let nearly_all = spendable * 99 / 100;
+    let needed = if has_long_wait { spendable } else { nearly_all };
     // A node that lacks tokens in one window gives away those of the other, so two nodes may swap tokens.
     let may_swap = world.rule(0).windows.len() > 1 && schedule.spread == Spread::Burst;
     let is_checked =
@@ -312,11 +308,9 @@ impl World {
         let serving = self.serving().into_iter();
         let mut states = serving.filter_map(|node| self.nodes[node].bounded.as_ref());
         states.any(|bounded| {
-            let members = bounded.escrow.status().members;
+            let mut members = bounded.escrow.status().members.into_iter();
             let is_stopped = |id| !self.nodes.iter().any(|node| node.alive && node.replica == id);
-            members
-                .into_iter()
-                .any(|member| member.departed_until.is_none() && is_stopped(member.replica))
+            members.any(|member| member.departed_until.is_none() && is_stopped(member.replica))
         })
     }
 
@@ -355,10 +349,9 @@ impl World {
                 }
                 let mode = |node: usize| (node, self.nodes[node].bounded.as_ref().map(|s| s.mode()));
                 let modes: Vec<_> = self.serving().into_iter().map(mode).collect();
-                return Err(self.violation(format!(
-                    "n{node} has no share: {period:?}; {:?}; modes {modes:?}",
-                    status.members
-                )));
+                let members = &status.members;
+                let what = format!("n{node} has no share: {period:?}; {members:?}; modes {modes:?}");
+                return Err(self.violation(what));
             }
         }
         Ok(())
