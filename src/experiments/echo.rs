@@ -133,10 +133,8 @@ async fn serve_connection(stream: TcpStream, echo: Arc<EchoState>) {
         async move { Ok::<_, Infallible>(respond(request, &echo).await) }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_TIMEOUT);
+    builder.http1().timer(TokioTimer::new());
+    builder.http1().header_read_timeout(HEAD_TIMEOUT);
     if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
         weir_telemetry::log::debug!(error, "connection closed");
     }
@@ -148,10 +146,8 @@ async fn respond(request: Request<Incoming>, echo: &EchoState) -> Response<Full<
         return json_response(StatusCode::OK, &json!({ "requests": requests }));
     }
     if request.uri().path() == PEAK_PATH {
-        return json_response(
-            StatusCode::OK,
-            &json!({ "peak": echo.peak_in_flight.load(Relaxed) }),
-        );
+        let peak = echo.peak_in_flight.load(Relaxed);
+        return json_response(StatusCode::OK, &json!({ "peak": peak }));
     }
     let _in_flight = echo.track_request(request.headers().get(CLIENT_HEADER).cloned());
     let count = echo.requests.fetch_add(1, Relaxed) + 1;
@@ -190,10 +186,8 @@ async fn body_length(mut body: Incoming) -> Result<u64, hyper::Error> {
 fn headers_as_json(headers: &HeaderMap) -> Value {
     let joined = |name| {
         let values = headers.get_all(name).iter();
-        let texts: Vec<_> = values
-            .map(|value| String::from_utf8_lossy(value.as_bytes()))
-            .collect();
-        Value::String(texts.join(", "))
+        let texts = values.map(|value| String::from_utf8_lossy(value.as_bytes()));
+        Value::String(texts.collect::<Vec<_>>().join(", "))
     };
     let fields = headers.keys().map(|name| (name.to_string(), joined(name)));
     fields.collect()

@@ -137,9 +137,8 @@ impl LoadGenerator {
 
     /// Returns the window start from the `x-weir-window` header, or else by the local clock.
     fn window(&self, response: &Response) -> UnixMillis {
-        let reported = response
-            .header("x-weir-window")
-            .and_then(|start| start.parse().ok());
+        let header = response.header("x-weir-window");
+        let reported = header.and_then(|start| start.parse().ok());
         reported.map_or_else(|| self.period.window_at(wall_clock()).start, UnixMillis)
     }
 }

@@ -150,9 +150,8 @@ async fn prepare_mode(
     };
     let (answer, _) = sync_mode::switch(admin, args.token().as_deref(), mode).await?;
     let Some(from) = answer.from else { return Ok(now) };
-    let from: jiff::Timestamp = from
-        .parse()
-        .context("invalid start time in the mode switch response")?;
+    let from = from.parse::<jiff::Timestamp>();
+    let from = from.context("invalid start time in the mode switch response")?;
     // Windows that start after that instant have the mode.
     let from = UnixMillis(from.as_millisecond().unsigned_abs() + 1);
     Ok(now.max(from))
@@ -318,9 +317,8 @@ fn reconcile_counts(
         "count mismatch: {admitted} requests returned 200 and {unanswered} got no response, but the \
          upstream received {arrived}"
     );
-    let lost = exchanges
-        .iter_mut()
-        .filter(|one| one.outcome == RequestOutcome::Unanswered);
+    let is_lost = |one: &&mut RequestRecord| one.outcome == RequestOutcome::Unanswered;
+    let lost = exchanges.iter_mut().filter(is_lost);
     for exchange in lost.take(usize::try_from(arrived - admitted)?) {
         exchange.outcome = RequestOutcome::Admitted;
     }

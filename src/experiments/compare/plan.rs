@@ -106,9 +106,8 @@ impl Traffic {
 pub(crate) fn measured_windows(first: Window, period: Period, duration: Duration) -> Vec<Window> {
     let end = first.start.plus(duration);
     let next = |window: &Window| Some(period.window_at(window.end));
-    let mut windows: Vec<_> = std::iter::successors(Some(first), next)
-        .take_while(|window| window.end <= end)
-        .collect();
+    let all_windows = std::iter::successors(Some(first), next);
+    let mut windows: Vec<_> = all_windows.take_while(|window| window.end <= end).collect();
     if windows.is_empty() {
         windows.push(first);
     }
@@ -130,11 +129,8 @@ impl FromStr for Pattern {
     fn from_str(text: &str) -> Result<Self, RuleError> {
         let all = [Self::Even, Self::One, Self::Zipf, Self::Burst];
         let found = all.into_iter().find(|pattern| pattern.to_string() == text);
-        found.ok_or_else(|| {
-            RuleError(format!(
-                "unknown pattern `{text}`: expected `even`, `one`, `zipf` or `burst`"
-            ))
-        })
+        let expected = "`even`, `one`, `zipf` or `burst`";
+        found.ok_or_else(|| RuleError(format!("unknown pattern `{text}`: expected {expected}")))
     }
 }
 

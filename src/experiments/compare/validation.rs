@@ -72,9 +72,8 @@ pub(super) fn ineffective_flags(args: &CompareArgs) -> impl Iterator<Item = &'st
             "warning: partitions and loss affect only gossip between nodes, which the modes `local` and `redis` do not rely on",
         ),
     ];
-    warnings
-        .into_iter()
-        .filter_map(|(applies, warning)| applies.then_some(warning))
+    let warnings = warnings.into_iter();
+    warnings.filter_map(|(applies, warning)| applies.then_some(warning))
 }
 
 /// Checks that the limit can be measured with the other flags.

@@ -113,9 +113,8 @@ impl Upstream {
     async fn fetch_count(&self, path: &str, field: &str) -> anyhow::Result<u64> {
         let response = Client::new(&self.address)?.get(path).await?;
         let count: Value = response.json()?;
-        count[field]
-            .as_u64()
-            .with_context(|| format!("invalid request count from the upstream: {count}"))
+        let number = count[field].as_u64();
+        number.with_context(|| format!("invalid request count from the upstream: {count}"))
     }
 }
 
@@ -143,11 +142,9 @@ impl Cluster {
             cluster.nodes.push(node);
         }
         let count = cluster.nodes.len();
-        cluster
-            .wait_for_all(processes, "discover all peers and become ready", async |node| {
-                node.is_ready_with_peers(count).await
-            })
-            .await?;
+        let goal = "discover all peers and become ready";
+        let is_ready = async |node: &Node| node.is_ready_with_peers(count).await;
+        cluster.wait_for_all(processes, goal, is_ready).await?;
         Ok(cluster)
     }
 

@@ -41,10 +41,8 @@ fn series_colour(index: usize) -> RGBColor {
 
 /// Returns the CSS colour of the node or mode at `index`.
 pub(crate) fn css_colour(index: usize) -> String {
-    let (hue, shade) = (
-        index % HUE_COUNT,
-        SHADE_PERCENTS[index / HUE_COUNT % SHADE_PERCENTS.len()],
-    );
+    let hue = index % HUE_COUNT;
+    let shade = SHADE_PERCENTS[index / HUE_COUNT % SHADE_PERCENTS.len()];
     match shade {
         // Browsers from before 2023 do not mix colours.
         100 => format!("var(--series-{hue})"),
@@ -68,10 +66,8 @@ pub(crate) fn css() -> String {
     let mut css = String::new();
     for (RGBColor(red, green, blue), value) in named.into_iter().chain(numbered) {
         for property in ["fill", "stroke"] {
-            let _ = writeln!(
-                css,
-                "svg [{property}=\"#{red:02X}{green:02X}{blue:02X}\"] {{ {property}: {value}; }}"
-            );
+            let colour = format!("#{red:02X}{green:02X}{blue:02X}");
+            let _ = writeln!(css, "svg [{property}=\"{colour}\"] {{ {property}: {value}; }}");
         }
     }
     css
@@ -225,11 +221,8 @@ fn chart<'a, 'b, X: AsRangedCoord>(
     y: Range<f64>,
 ) -> anyhow::Result<Chart<'a, 'b, X::CoordDescType>> {
     let mut builder = ChartBuilder::on(area);
-    builder
-        .margin(8)
-        .margin_right(16)
-        .x_label_area_size(42)
-        .y_label_area_size(58);
+    builder.margin(8).margin_right(16);
+    builder.x_label_area_size(42).y_label_area_size(58);
     Ok(builder.build_cartesian_2d(x, y)?)
 }
 

@@ -123,9 +123,8 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     let numbered = names.iter().enumerate();
     let nodes = numbered.map(|(index, name)| (Some(index), name.as_str()));
     let loss = fault::loss_rate(&comparison.faults);
-    let is_shaded = runs
-        .iter()
-        .any(|run| !charts::fault_intervals(run.mode, &comparison.faults, duration).is_empty());
+    let shading = |run: &ModeResult| charts::fault_intervals(run.mode, &comparison.faults, duration);
+    let is_shaded = runs.iter().any(|run| !shading(run).is_empty());
     let explanation = html! {
         "Requests admitted " @if comparison.limit.is_window() { "in the current window" } @else { "so far" }
         ", stacked by node with the first node at the bottom. The line marks "
