@@ -165,8 +165,7 @@ impl GossipThread {
         let problems = watch::Sender::default();
         let credentials = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
-        let (membership_sender, membership_commands) =
-            mpsc::channel::<MembershipCommand>(QUEUED_COMMANDS_MAX);
+        let (membership_sender, membership_commands) = mpsc::channel(QUEUED_COMMANDS_MAX);
         let (driver_sender, driver_commands) = mpsc::channel(QUEUED_COMMANDS_MAX);
         let (inquiry_sender, inquiries) = mpsc::channel(QUEUED_QUERIES_MAX);
         let handle = ClusterHandle {
@@ -215,8 +214,7 @@ impl GossipThread {
             // A panic must not leave a node that serves requests but no longer gossips.
             let run = AssertUnwindSafe(|| runtime.block_on(self.run(socket, limiter, channels)));
             let outcome: GossipResult = match catch_unwind(run) {
-                Ok(Ok(())) => Ok(()),
-                Ok(Err(reason)) => Err(format!("{reason:#}").into()),
+                Ok(result) => result.map_err(|reason| format!("{reason:#}").into()),
                 Err(_) => Err("it panicked; the message is above".into()),
             };
             // Before logging, which may fail or block: this signal shuts the node down.

@@ -138,10 +138,8 @@ impl Envelope {
         datagram: &'a mut [u8],
     ) -> Result<(Option<DatagramId>, &'a mut [u8]), DecryptError> {
         let nonce = datagram.get(1 + KEY_ID_BYTES..AEAD_HEADER_BYTES);
-        let nonce = nonce
-            .filter(|_| self.is_sealed())
-            .and_then(|nonce| nonce.try_into().ok());
-        let stamp = nonce.and_then(DatagramId::from_nonce);
+        let nonce = nonce.filter(|_| self.is_sealed());
+        let stamp = nonce.and_then(|nonce| DatagramId::from_nonce(nonce.try_into().ok()?));
         Ok((stamp, self.open(datagram)?))
     }
 
@@ -153,9 +151,8 @@ impl Envelope {
         let version = *datagram.first().ok_or(DecryptError::TooShort)?;
         match (&self.0, version) {
             (Protection::Plain { cluster }, VERSION_PLAIN) => {
-                let (header, plaintext) = datagram
-                    .split_at_mut_checked(PLAIN_HEADER_BYTES)
-                    .ok_or(DecryptError::TooShort)?;
+                let parts = datagram.split_at_mut_checked(PLAIN_HEADER_BYTES);
+                let (header, plaintext) = parts.ok_or(DecryptError::TooShort)?;
                 let claimed = header.get(1..).ok_or(DecryptError::TooShort)?;
                 if claimed != cluster {
                     return Err(DecryptError::WrongCluster);
@@ -163,13 +160,11 @@ impl Envelope {
                 Ok(plaintext)
             }
             (Protection::Encrypted(keys), VERSION_ENCRYPTED) => {
-                let (header, sealed) = datagram
-                    .split_at_mut_checked(AEAD_HEADER_BYTES)
-                    .ok_or(DecryptError::TooShort)?;
+                let parts = datagram.split_at_mut_checked(AEAD_HEADER_BYTES);
+                let (header, sealed) = parts.ok_or(DecryptError::TooShort)?;
                 let (_, header) = header.split_first().ok_or(DecryptError::TooShort)?;
-                let (id, nonce) = header
-                    .split_at_checked(KEY_ID_BYTES)
-                    .ok_or(DecryptError::TooShort)?;
+                let fields = header.split_at_checked(KEY_ID_BYTES);
+                let (id, nonce) = fields.ok_or(DecryptError::TooShort)?;
                 let key = keys.iter().find(|key| key.id == id);
                 key.ok_or(DecryptError::UnknownKey)?.decrypt(nonce, sealed)
             }
@@ -184,9 +179,7 @@ impl Envelope {
 impl AeadKey {
     fn derive(key: &GossipKey, cluster_id: &str) -> Self {
         let id: [u8; KEY_ID_BYTES] = leading_bytes(&hash(b"weir gossip key id v1", key.as_bytes(), ""));
-        let mut associated_data = vec![VERSION_ENCRYPTED];
-        associated_data.extend_from_slice(&id);
-        associated_data.extend_from_slice(cluster_id.as_bytes());
+        let associated_data = [&[VERSION_ENCRYPTED][..], &id[..], cluster_id.as_bytes()].concat();
         Self {
             id,
             key: hash(b"weir gossip aead v1", key.as_bytes(), cluster_id).into(),

@@ -112,12 +112,8 @@ async fn resolve(
         None => targets.await,
     };
     let failed = match service {
-        Ok(Some(SrvTargets {
-            targets,
-            error: failed,
-            ..
-        })) => {
-            let failed = failed.filter(|error| *error != ResolveError::NoRecords);
+        Ok(Some(SrvTargets { targets, error, .. })) => {
+            let failed = error.filter(|error| *error != ResolveError::NoRecords);
             if !targets.is_empty() {
                 *known = targets;
                 let addresses = known.iter().flat_map(|target| &target.addresses);

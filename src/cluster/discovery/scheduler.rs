@@ -48,7 +48,7 @@ pub(crate) struct DnsQuery {
 }
 
 /// A source of peer addresses: a seed or a DNS name.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct PeerSource {
     name: String,
     is_service: bool,
@@ -87,7 +87,7 @@ const QUERY_VARIANTS: [(u32, CacheBypassFlags, bool); 2 * CacheBypassFlags::ALL.
 const VARIANT_CYCLE_LOOKUPS: u32 = 20;
 
 /// Schedules peer discovery for as long as the node runs.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Scheduler {
     sources: Vec<PeerSource>,
     /// The number of configured sources. The dynamic seeds follow them as one source.
@@ -111,10 +111,8 @@ impl Scheduler {
                 is_service,
                 is_literal_address: address.is_some(),
                 addresses: address.map(canonical_address).into_iter().collect(),
-                error: None,
-                self_only_answers: 0,
                 next_lookup: Some(Duration::ZERO),
-                lookup_count: 0,
+                ..PeerSource::default()
             }
         };
         let configured = seeds.len() + services.len();
@@ -124,11 +122,8 @@ impl Scheduler {
             sources: seeds.chain(services).collect(),
             configured_sources: configured,
             local_addresses: BTreeSet::from([canonical_address(own)]),
-            live_peers: BTreeSet::new(),
             alone_since: Some(Duration::ZERO),
-            pending_queries: VecDeque::new(),
-            pending_contacts: BTreeSet::new(),
-            lookup_outcomes: [0; 3],
+            ..Self::default()
         }
     }
 
@@ -154,20 +149,12 @@ impl Scheduler {
     /// Replaces the dynamic seeds, and contacts the unknown ones immediately.
     pub(super) fn handle_dynamic_seeds(&mut self, seeds: &[SocketAddr], now: Duration) {
         self.sources.truncate(self.configured_sources);
+        let addresses = seeds.iter().copied().map(canonical_address);
         self.sources.push(PeerSource {
-            name: String::new(),
-            is_service: false,
             is_literal_address: true,
-            addresses: seeds
-                .iter()
-                .copied()
-                .map(canonical_address)
-                .take(ADDRESSES_MAX)
-                .collect(),
-            error: None,
-            self_only_answers: 0,
+            addresses: addresses.take(ADDRESSES_MAX).collect(),
             next_lookup: Some(now),
-            lookup_count: 0,
+            ..PeerSource::default()
         });
     }
 
@@ -215,11 +202,8 @@ impl Scheduler {
                 addresses.truncate(ADDRESSES_MAX);
                 let is_alone =
                     failed.is_none() && addresses.iter().all(|it| self.local_addresses.contains(it));
-                source.self_only_answers = if is_alone {
-                    source.self_only_answers.saturating_add(1)
-                } else {
-                    0
-                };
+                let answers = source.self_only_answers.saturating_add(1);
+                source.self_only_answers = if is_alone { answers } else { 0 };
                 source.addresses = addresses;
                 source.error = failed.map(ResolveError::Failed);
                 if source.error.is_some() { 2 } else { 0 }
@@ -256,6 +240,8 @@ impl Scheduler {
         } else {
             (CacheBypassFlags::default(), true)
         };
+        let (short, long) = LOOKUP_TIMEOUT;
+        let is_long = source.lookup_count % LONG_TIMEOUT_EVERY == LONG_TIMEOUT_EVERY - 1;
         Some(DnsQuery {
             cache_bypass,
             always_query_srv,
@@ -263,11 +249,7 @@ impl Scheduler {
             name: source.name.clone(),
             is_service: source.is_service,
             last_addresses: source.addresses.clone(),
-            timeout: if source.lookup_count % LONG_TIMEOUT_EVERY == LONG_TIMEOUT_EVERY - 1 {
-                LOOKUP_TIMEOUT.1
-            } else {
-                LOOKUP_TIMEOUT.0
-            },
+            timeout: if is_long { long } else { short },
         })
     }
 

@@ -14,7 +14,7 @@ use weir_core::{Now, UnixMillis};
 use weir_telemetry::log::{info, warn};
 
 use super::bounded_log::{ShareLog, ShareNotice};
-use crate::membership::attributes;
+use crate::membership::attributes::{HANDOFF_KEY, ROSTER_KEY};
 use crate::membership::task::MembershipCommand;
 
 /// The log target. It keeps this module's former path, so that existing log filters still match.
@@ -141,14 +141,10 @@ impl EscrowDriver {
         };
         let [roster, handoff] = &mut self.published_versions;
         if let Some(record) = self.escrow.roster_record() {
-            send(roster, record.version, attributes::ROSTER_KEY, &|| {
-                record.to_text()
-            });
+            send(roster, record.version, ROSTER_KEY, &|| record.to_text());
         }
         if let Some(record) = self.escrow.estate_record() {
-            send(handoff, record.version, attributes::HANDOFF_KEY, &|| {
-                record.to_text()
-            });
+            send(handoff, record.version, HANDOFF_KEY, &|| record.to_text());
         }
     }
 }

@@ -61,10 +61,8 @@ impl ShareLog {
     /// is logged again only for a later window with a different reason.
     fn update_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
-        let logged = self
-            .periods_without_share
-            .iter()
-            .position(|it| it.period == period);
+        let is_same_period = |it: &LoggedPeriod| it.period == period;
+        let logged = self.periods_without_share.iter().position(is_same_period);
         if let Some(members) = status.divisor {
             self.periods_without_share.remove(logged?);
             return Some(ShareNotice::ShareRestored { period, members });
@@ -101,12 +99,10 @@ fn stale_replicas(members: &[MemberStatus]) -> impl Iterator<Item = &ReplicaId> 
             .filter(|other| other.replica.node == replica.node)
             .any(|other| other.dead_since.is_none())
     };
-    members
-        .iter()
-        .filter(counted)
-        .filter(|member| member.dead_since.is_some())
-        .map(|member| &member.replica)
-        .filter(move |replica| alive(replica))
+    let members = members.iter().filter(counted);
+    let dead = members.filter(|member| member.dead_since.is_some());
+    let replicas = dead.map(|member| &member.replica);
+    replicas.filter(move |replica| alive(replica))
 }
 
 impl ShareNotice {

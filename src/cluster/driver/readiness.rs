@@ -84,9 +84,8 @@ impl Readiness {
         if self.is_missing_from_dns {
             longest
         } else {
-            self.missing_from_dns_at
-                .min(longest)
-                .saturating_add(self.join_grace)
+            let listed_at = self.missing_from_dns_at.min(longest);
+            listed_at.saturating_add(self.join_grace)
         }
     }
 }

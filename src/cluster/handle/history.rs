@@ -119,10 +119,8 @@ impl ClusterHandle {
     /// Records in `history` the counts that this node dropped for lack of capacity, and the `members` that have disappeared.
     fn record_losses(&self, history: &mut History, members: &[Member], now: UnixMillis) {
         let (losses, status) = (self.limiter.counters().losses(), self.status());
-        history.record_losses(
-            UNDERCOUNT_CAUSES.into_iter().map(|loss| losses.total(loss)).sum(),
-            now,
-        );
+        let total = UNDERCOUNT_CAUSES.into_iter().map(|loss| losses.total(loss)).sum();
+        history.record_losses(total, now);
         for member in members.iter().filter(|member| !member.live) {
             match member.attributes.presence {
                 Presence::Left => history.record_finished(&member.replica, now),

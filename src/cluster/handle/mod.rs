@@ -321,10 +321,8 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn snapshot_problems(&self, now: UnixMillis) -> Vec<Problem> {
-        self.snapshot_store
-            .iter()
-            .flat_map(|store| store.problems(now))
-            .collect()
+        let stores = self.snapshot_store.iter();
+        stores.flat_map(|store| store.problems(now)).collect()
     }
 
     /// Returns one page of the long-window counts for a snapshot, starting at table slot `from`, and the slot of the next page.

@@ -155,10 +155,7 @@ impl History {
     pub(crate) fn record_finished(&mut self, replica: &ReplicaId, now: UnixMillis) {
         let run = self.runs.entry(replica.to_string()).or_default();
         if run.held != FOREVER {
-            *run = ProcessRun {
-                held: FOREVER,
-                end: now,
-            };
+            (run.held, run.end) = (FOREVER, now);
         }
     }
 

@@ -61,10 +61,7 @@ pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
         (VERSION_KEY, Some(attributes.version.clone())),
         (CONFIG_DIGEST_KEY, Some(attributes.config_digest.clone())),
         (MODE_KEY, attributes.mode.map(|mode| mode.to_string())),
-        (
-            ADMIN_ADDRESS_KEY,
-            attributes.admin.map(|address| address.to_string()),
-        ),
+        (ADMIN_ADDRESS_KEY, attributes.admin.map(|it| it.to_string())),
         (LISTENERS_KEY, Some(listen_value(&attributes.listen))),
         (FRAME_VERSION_KEY, frame_version),
         (PRESENCE_KEY, Some(presence_value(attributes.presence))),
@@ -131,9 +128,8 @@ pub(crate) fn ready_value(reasons: &[String]) -> String {
 
 /// Decodes the [`READINESS_KEY`] value. Returns `None` if it is too long.
 pub(crate) fn read_ready(value: &str) -> Option<Vec<String>> {
-    let reasons = value
-        .split(REASON_SEPARATOR)
-        .filter(|reason| !matches!(*reason, "yes" | ""));
+    let parts = value.split(REASON_SEPARATOR);
+    let reasons = parts.filter(|reason| !matches!(*reason, "yes" | ""));
     (value.len() <= READINESS_BYTES_MAX).then(|| reasons.map(str::to_owned).collect())
 }
 

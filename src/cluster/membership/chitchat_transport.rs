@@ -104,9 +104,8 @@ impl GossipSocket {
         let members = chitchat.node_states();
         let used_bytes = member_limit::digest_bytes(members.keys());
         let removed = member_limit::remove_excess_members(bytes, used_bytes, |id| members.contains_key(id))?;
-        self.counters
-            .losses()
-            .add(CapacityLoss::MemberIgnored, removed.into());
+        let losses = self.counters.losses();
+        losses.add(CapacityLoss::MemberIgnored, removed.into());
         deserialize(bytes)
     }
 }
@@ -120,10 +119,7 @@ impl Socket for GossipSocket {
         }
         if has_changes(&message) {
             self.handshake_filter.record_change(self.clock.monotonic());
-        } else if matches!(
-            message,
-            ChitchatMessage::SynAck { .. } | ChitchatMessage::Ack { .. }
-        ) {
+        } else if let ChitchatMessage::SynAck { .. } | ChitchatMessage::Ack { .. } = message {
             self.receipts.record(to);
         }
         self.send_buffer.clear();

@@ -23,7 +23,7 @@ use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{SyncMode, UnixMillis, Windows};
 use weir_telemetry::log::{debug, error, info, warn};
 
-use super::attributes;
+use super::attributes::{self, CREDENTIALS_KEY, HANDOFF_KEY, LIMITS_KEY, MODE_KEY, ROSTER_KEY};
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::FilterBypass;
@@ -139,22 +139,16 @@ impl Membership {
         let wake = Arc::clone(&changed);
         let subscribe = |chitchat: &mut Chitchat| {
             // Changes of these keys must not wait for the next periodic refresh.
-            let urgent = [
-                attributes::MODE_KEY,
-                attributes::ROSTER_KEY,
-                attributes::HANDOFF_KEY,
-                attributes::LIMITS_KEY,
-            ];
-            urgent.map(|key| {
+            [MODE_KEY, ROSTER_KEY, HANDOFF_KEY, LIMITS_KEY].map(|key| {
                 let wake = Arc::clone(&wake);
                 chitchat.subscribe_event(key, move |_| wake.notify_one())
             })
         };
         let _listeners = handle.with_chitchat(subscribe).await;
-        let announced = ModeAnnouncement::of(*channels.mode.borrow());
+        let announced_mode = ModeAnnouncement::of(*channels.mode.borrow());
         let restored = LimitChanges::clone(&channels.limits.borrow());
         let mut membership = Self {
-            announced_mode: announced,
+            announced_mode,
             chitchat: Arc::new(handle),
             me: config.me.node.clone(),
             table: MemberTable::new(config.me, config.replicas_min),
@@ -246,11 +240,7 @@ impl Membership {
                 |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
             let problems = live_values(chitchat, attributes::PROBLEMS_KEY, bounded);
             self.channels.problems.send_replace(problems);
-            let digests = live_values(
-                chitchat,
-                attributes::CREDENTIALS_KEY,
-                attributes::read_credentials,
-            );
+            let digests = live_values(chitchat, CREDENTIALS_KEY, attributes::read_credentials);
             self.channels.credential_digests.send_replace(digests);
             let current = live_values(chitchat, attributes::HAS_CLIENT_RECORDS_KEY, |_| Some(()));
             let all = live_values(chitchat, attributes::VERSION_KEY, |_| Some(())).into_keys();
@@ -346,26 +336,22 @@ impl Membership {
             let windows = windows.map_or_else(|| "as configured".to_owned(), |windows| windows.join(", "));
             info!(%rule, %windows, by = %change.by, version = change.count(), "limit override changed");
         }
-        self.publish(attributes::LIMITS_KEY, changes.to_text()).await;
+        self.publish(LIMITS_KEY, changes.to_text()).await;
         drop(self.flusher.request());
     }
 
     /// Applies `mode` locally and republishes it, so that it outlives the node on which it was set.
     async fn apply_mode(&mut self, mode: ModeVersion) {
-        let clock = self.clock;
-        self.announced_mode = self
-            .announced_mode
-            .adopt(mode, &self.limiter, || clock.now().wall);
-        self.publish(attributes::MODE_KEY, self.announced_mode.to_string())
-            .await;
+        let now = || self.clock.now().wall;
+        self.announced_mode = self.announced_mode.adopt(mode, &self.limiter, now);
+        self.publish(MODE_KEY, self.announced_mode.to_string()).await;
         self.channels.mode.send_replace(mode);
         drop(self.flusher.request());
     }
 
     async fn publish(&self, key: &str, value: String) {
-        self.chitchat
-            .with_chitchat(|chitchat| chitchat.self_node_state().set(key, &value))
-            .await;
+        let set = |chitchat: &mut Chitchat| chitchat.self_node_state().set(key, &value);
+        self.chitchat.with_chitchat(set).await;
         self.filter_bypass.activate(self.clock.monotonic());
     }
 
@@ -398,11 +384,8 @@ impl Membership {
     /// Announces the departure, waits up to `wait_max` for a receipt, and stops chitchat. Peers report a node as unreachable
     /// unless they learn that it has left. One peer is enough, because it informs the others.
     async fn depart(&mut self, wait_max: Duration) {
-        self.publish(
-            attributes::PRESENCE_KEY,
-            attributes::presence_value(Presence::Left),
-        )
-        .await;
+        let left = attributes::presence_value(Presence::Left);
+        self.publish(attributes::PRESENCE_KEY, left).await;
         self.receipts.start();
         let deadline = self.clock.monotonic().saturating_add(wait_max);
         while !self.channels.view.borrow().peers.is_empty() {
@@ -500,10 +483,8 @@ fn peers_with_other_identity_key(view: &ClusterView) -> impl Iterator<Item = &Re
 }
 
 fn stop_reason(result: anyhow::Result<()>) -> MembershipStopped {
-    MembershipStopped(match result {
-        Ok(()) => anyhow::anyhow!("the chitchat membership task exited unexpectedly"),
-        Err(error) => error,
-    })
+    let exited = || anyhow::anyhow!("the chitchat membership task exited unexpectedly");
+    MembershipStopped(result.err().unwrap_or_else(exited))
 }
 
 /// The replicas whose version does not support per-client records. The membership task updates it before it publishes a view.

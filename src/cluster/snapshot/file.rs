@@ -55,11 +55,10 @@ impl SnapshotFile {
     /// Describes the snapshot at `path` of `node`, in the cluster with `identity_key`.
     #[must_use]
     pub fn new(path: PathBuf, node: NodeId, identity_key: &[u8; 16]) -> Self {
-        let key = format::checksum_key(identity_key);
         Self {
             path,
             node,
-            checksum_key: key,
+            checksum_key: format::checksum_key(identity_key),
         }
     }
 
@@ -84,11 +83,10 @@ impl SnapshotFile {
         if self.path.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        let metadata = fs::metadata(parent_dir(&self.path))?;
-        metadata
-            .is_dir()
-            .then_some(())
-            .ok_or_else(|| io::ErrorKind::NotADirectory.into())
+        if !fs::metadata(parent_dir(&self.path))?.is_dir() {
+            return Err(io::ErrorKind::NotADirectory.into());
+        }
+        Ok(())
     }
 
     /// Creates, syncs and removes a file in the directory.
@@ -138,9 +136,8 @@ impl SnapshotFile {
         let directory = fs::read_dir(parent_dir(&self.path));
         let entries = directory.into_iter().flatten().flatten();
         let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-        let suffixes: BTreeSet<_> = names
-            .filter_map(|name| Some(name.strip_prefix(&*start)?.to_owned()))
-            .collect();
+        let suffix_of = |name: String| Some(name.strip_prefix(&*start)?.to_owned());
+        let suffixes: BTreeSet<_> = names.filter_map(suffix_of).collect();
         suffixes.iter().map(|suffix| self.with_suffix(suffix)).collect()
     }
 

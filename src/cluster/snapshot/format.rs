@@ -52,13 +52,11 @@ pub(super) struct Writer<W> {
 
 impl<W: Write> Writer<W> {
     pub(super) fn new(out: W, key: &hmac::Key, node: NodeId, head: &SnapshotHeader) -> io::Result<Self> {
+        let generation = Generation(0);
         let mut writer = Self {
             out,
             checksum: hmac::Context::with_key(key),
-            sender: ReplicaId {
-                node,
-                generation: Generation(0),
-            },
+            sender: ReplicaId { node, generation },
             written_at: head.written_at,
             bytes: 0,
         };
@@ -134,11 +132,8 @@ pub(super) fn verify_checksum(
     let mut given = [0; CHECKSUM_BYTES];
     bytes.read_exact(&mut given)?;
     // A constant-time comparison is unnecessary: an attacker who can write the file can also delete it.
-    if checksum.sign().as_ref() == given {
-        Ok(())
-    } else {
-        Err(SnapshotError::Checksum)
-    }
+    let is_intact = checksum.sign().as_ref() == given;
+    is_intact.then_some(()).ok_or(SnapshotError::Checksum)
 }
 
 /// Parses a snapshot. It does not verify the checksum, and treats all input as untrusted.
@@ -163,10 +158,8 @@ impl<R: Read> Reader<R> {
         let limits = read_length_prefixed(&mut bytes, LIMITS_BYTES_MAX)?;
         let limits = String::from_utf8(limits)
             .map_err(|_| SnapshotError::Malformed("limit overrides are not valid UTF-8"))?;
-        let head = SnapshotHeader {
-            written_at: UnixMillis(u64::from_le_bytes(written_at)),
-            limits,
-        };
+        let written_at = UnixMillis(u64::from_le_bytes(written_at));
+        let head = SnapshotHeader { written_at, limits };
         Ok(Self { input: bytes, head })
     }
 

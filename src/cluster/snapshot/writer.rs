@@ -42,10 +42,8 @@ impl SnapshotWriter {
     /// Creates a writer for the counts of `cluster`.
     #[must_use]
     pub fn new(file: SnapshotFile, cluster: Arc<ClusterHandle>) -> Self {
-        let loaded = cluster
-            .snapshot_store
-            .clone()
-            .filter(|it| it.file.path() == file.path());
+        let store = cluster.snapshot_store.clone();
+        let loaded = store.filter(|it| it.file.path() == file.path());
         Self {
             store: loaded.unwrap_or_else(|| Arc::new(SnapshotStore::new(file))),
             cluster,

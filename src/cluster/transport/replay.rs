@@ -187,9 +187,8 @@ impl ReplayGuard {
             return ReplayDecision::skip(self.handle_handshake(stamp.incarnation, from, handshake, now, rng));
         }
         let window = self.senders.get_mut(&stamp.incarnation);
-        let proof_age = window
-            .as_ref()
-            .map_or(Duration::MAX, |it| it.verification_age(now));
+        let proof_age = window.as_ref().map(|it| it.verification_age(now));
+        let proof_age = proof_age.unwrap_or(Duration::MAX);
         let is_accepted = if let Some(window) = window.filter(|_| proof_age <= VERIFICATION_TTL) {
             if !window.accept(stamp.sequence) {
                 self.rejected.replayed += 1;

@@ -74,11 +74,7 @@ fn grow_buffers(socket: &Socket) {
         .and_then(|()| socket.set_send_buffer_size(SOCKET_BUFFER_BYTES));
     let reported = socket.recv_buffer_size().unwrap_or(0);
     // Linux reports twice what it granted: the other half is for its own bookkeeping (socket(7)).
-    let granted = if cfg!(target_os = "linux") {
-        reported / 2
-    } else {
-        reported
-    };
+    let granted = reported / if cfg!(target_os = "linux") { 2 } else { 1 };
     if asked.is_err() || granted < SOCKET_BUFFER_BYTES {
         info!(
             asked = SOCKET_BUFFER_BYTES,
@@ -146,10 +142,8 @@ impl Transport {
     fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
         self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
-        self.count_sent(
-            to,
-            self.socket.get_ref().send_to(&datagram, self.mapped_address(to)),
-        );
+        let sent = self.socket.get_ref().send_to(&datagram, self.mapped_address(to));
+        self.count_sent(to, sent);
     }
 
     async fn send(&self, to: SocketAddr, datagram: &[u8]) {
@@ -207,10 +201,8 @@ impl Sender {
     pub(crate) async fn send_frame(&mut self, to: &[SocketAddr], frame: &[u8]) {
         if frame.len() + fragment::FRAME_HEADER.len() > self.transport.plaintext_bytes_max {
             self.transport.counters.too_long.add(1);
-            warn!(
-                bytes = frame.len(),
-                "replication frame exceeds the maximum datagram size"
-            );
+            let bytes = frame.len();
+            warn!(bytes, "replication frame exceeds the maximum datagram size");
             return;
         }
         self.encrypt(&[fragment::FRAME_HEADER, frame]);
@@ -293,9 +285,8 @@ impl Receiver {
     /// Returns the next datagram, or `None` if none is waiting.
     pub(crate) fn receive(&mut self, now: Duration) -> Option<Received<'_>> {
         let counters = &self.transport.counters;
-        let rejected = self
-            .replay_guard
-            .tick(self.transport.sequence.last_sequence(), now);
+        let last_sent = self.transport.sequence.last_sequence();
+        let rejected = self.replay_guard.tick(last_sent, now);
         counters.replayed.add(rejected.replayed);
         counters.unverified.add(rejected.unverified);
         if let Some(pending) = self.replay_guard.next_verified() {
@@ -337,17 +328,15 @@ impl Receiver {
                 decode(plaintext, from, &mut self.reassembly, counters, now)
             });
         };
-        let decision = self
-            .replay_guard
-            .check(stamp, from, plaintext, now, &mut self.rng);
+        let guard = &mut self.replay_guard;
+        let decision = guard.check(stamp, from, plaintext, now, &mut self.rng);
         if let Some(handshake) = decision.reply {
             self.transport.send_handshake(from, handshake);
         }
-        Some(if decision.is_accepted {
-            decode(plaintext, from, &mut self.reassembly, counters, now)
-        } else {
-            Received::Nothing
-        })
+        if !decision.is_accepted {
+            return Some(Received::Nothing);
+        }
+        Some(decode(plaintext, from, &mut self.reassembly, counters, now))
     }
 }
 
