@@ -22,6 +22,7 @@ use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
 use weir_ratelimit_service::RatelimitService;
 use weir_ratelimit_service::standalone::Standalone;
 use weir_telemetry::clock::since_epoch;
+use weir_telemetry::log::{info, warn};
 
 use crate::admin::node::NodeParts;
 use crate::admin::snapshots::SnapshotTask;
@@ -120,10 +121,10 @@ impl Gateway {
         if stop == StopSignal::Terminate {
             tokio::select! {
                 () = self.begin_drain() => {}
-                stop = signals.next() => weir_telemetry::log::info!(signal = stop.name(), "received another signal; skipping the rest of the drain delay"),
+                stop = signals.next() => info!(signal = stop.name(), "received another signal; skipping the rest of the drain delay"),
             }
         }
-        weir_telemetry::log::info!(signal = stop.name(), "stopping");
+        info!(signal = stop.name(), "stopping");
         tokio::select! {
             () = self.stop() => ShutdownOutcome::Drained,
             _ = signals.next() => ShutdownOutcome::Interrupted,
@@ -145,7 +146,7 @@ impl Gateway {
     ) -> anyhow::Result<Self> {
         check_clock()?;
         if config.limits.rules.is_empty() && attachment.is_none() {
-            weir_telemetry::log::warn!(
+            warn!(
                 "no rules configured: requests are not rate limited (set `rules` or --limit)"
             );
         }
@@ -280,7 +281,7 @@ impl Gateway {
         if delay.is_zero() {
             return;
         }
-        weir_telemetry::log::info!(
+        info!(
             ?delay,
             "shutting down: reporting not ready, and serving requests until the drain delay ends"
         );
@@ -302,7 +303,7 @@ impl Gateway {
         };
         let (aborted, ()) = tokio::join!(self.proxy.stop(drain_timeout), service);
         if aborted > 0 {
-            weir_telemetry::log::warn!(
+            warn!(
                 connections = aborted,
                 "drain timed out; aborted in-flight requests"
             );
@@ -315,20 +316,20 @@ impl Gateway {
         }
         match self.node.leave().await {
             Ok(LeaveOutcome::Acknowledged) => {
-                weir_telemetry::log::info!(
+                info!(
                     "left the cluster; peers acknowledged the final counts and token handoff"
                 );
             }
             Ok(LeaveOutcome::TimedOut) => {
-                weir_telemetry::log::warn!(
+                warn!(
                     "timed out leaving the cluster: a peer did not acknowledge the final counts, or no \
                  successor accepted the tokens"
                 );
             }
-            Err(error) => weir_telemetry::log::warn!(%error, "failed to leave the cluster gracefully"),
+            Err(error) => warn!(%error, "failed to leave the cluster gracefully"),
         }
         self.admin.stop(ADMIN_DRAIN_TIMEOUT).await;
-        weir_telemetry::log::info!("stopped");
+        info!("stopped");
     }
 
     /// Prints the node's addresses, for people and for programs that start it. Adds first steps if there is no configuration
@@ -396,15 +397,13 @@ fn start_proxy(
 /// Raises the open file limit, and warns if it is too low. Each client connection usually needs an upstream connection too.
 fn raise_file_limit(connections_max: usize) {
     match raise_descriptor_limit() {
-        Ok(files) if files / 2 < connections_max as u64 => weir_telemetry::log::warn!(
+        Ok(files) if files / 2 < connections_max as u64 => warn!(
             files,
             connections_max,
             "the open file limit is too low for `proxy.connections_max`: raise the hard limit \
              (`LimitNOFILE` in systemd), or lower the setting"
         ),
         Ok(_) => {}
-        Err(error) => {
-            weir_telemetry::log::warn!(%error, "failed to raise the open file limit");
-        }
+        Err(error) => warn!(%error, "failed to raise the open file limit"),
     }
 }

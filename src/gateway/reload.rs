@@ -166,10 +166,7 @@ impl Gateway {
         count.fetch_add(1, Relaxed);
         let failure = outcome.as_ref().err();
         let reasons = failure.into_iter().flat_map(ReloadFailure::reasons);
-        self.parts
-            .reload_stats
-            .last_error
-            .store(reasons.map(Arc::new).next());
+        let first_reason = reasons.map(Arc::new).next(); self.parts.reload_stats.last_error.store(first_reason);
     }
 
     /// Logs a warning for each rule with a runtime override, because that takes precedence over the reloaded file.
@@ -192,14 +189,7 @@ impl Gateway {
         let LoadedConfig { files, prepared } = tokio::task::spawn_blocking(read_config).await??;
         // Stored even if the reload fails, because one of these files may be the cause.
         self.referenced_files = files;
-        let PreparedReload {
-            next_generation: next,
-            bound_config: bound,
-            digest,
-            credentials,
-            problems,
-        } = prepared?;
-        let listen = next.addresses();
+        let prepared = prepared?; let (next, bound) = (prepared.next_generation, prepared.bound_config); let listen = next.addresses();
         let filter = next.config().log.filter.clone();
         next.wait_for_dns().await;
         let follower = self.ratelimit.as_ref().map(RatelimitService::reloader);
@@ -216,10 +206,10 @@ impl Gateway {
         };
         let previous = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
-        self.parts.reload_stats.problems.store(problems);
-        let mut announced = self.cluster.set_credentials_digest(credentials).await;
-        if digest != previous {
-            announced = announced.and(self.cluster.set_config_digest(digest).await);
+        self.parts.reload_stats.problems.store(prepared.problems);
+        let mut announced = self.cluster.set_credentials_digest(prepared.credentials).await;
+        if prepared.digest != previous {
+            announced = announced.and(self.cluster.set_config_digest(prepared.digest).await);
         }
         if self.addresses.listen != listen {
             announced = announced.and(self.cluster.set_listen(&listen).await);

@@ -23,10 +23,7 @@ pub(crate) fn for_each_identity(
     mut visit: impl FnMut(&Identity<'_>),
 ) {
     if rule.count_by == CountBy::Descriptor {
-        let entry = |text: &str| {
-            text.split_once('=')
-                .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        };
+        let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned()); let entry = |text: &str| text.split_once('=').map(owned);
         if let Some(entries) = name.split(' ').map(entry).collect::<Option<Vec<_>>>() {
             visit(&Identity::Descriptor(&entries));
         }
@@ -37,9 +34,7 @@ pub(crate) fn for_each_identity(
     let texts: Vec<_> = texts.map(|(part, text)| normalized(config, part, text)).collect();
     let mut combinations = vec![Vec::new()];
     for (part, text) in parts.iter().zip(&texts) {
-        let candidates = text
-            .as_ref()
-            .map_or_else(Vec::new, |text| candidates(config, rule, part, text));
+        let candidates = text.as_ref().map(|text| candidates(config, rule, part, text)); let candidates = candidates.unwrap_or_default();
         let longer = |start: &Vec<_>| {
             let extended = candidates.iter().map(|it| [&start[..], &[*it]].concat());
             extended.collect::<Vec<_>>()
@@ -149,9 +144,7 @@ pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> Hash
     let names = &config.counter_names;
     let consumers = of_consumers(KeyPart::Basic(CountBy::Consumer)).map(|it| Identity::Consumer(&it.name));
     let credentials = of_consumers(KeyPart::Basic(CountBy::Credential)).flat_map(credentials);
-    let groups = of_consumers(KeyPart::Group)
-        .flat_map(|it| &it.groups)
-        .map(|it| Identity::Header(it.as_bytes()));
+    let groups = of_consumers(KeyPart::Group).flat_map(|it| &it.groups); let groups = groups.map(|it| Identity::Header(it.as_bytes()));
     let routes = config.routes.iter();
     let routes = routes.map(|it| Identity::Route(names.route_key(&it.name)));
     let upstreams = config.upstreams.iter();
@@ -160,12 +153,7 @@ pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> Hash
     let all = all.chain(routes).chain(upstreams).chain([Identity::All]);
     let hasher = IdentityHasher::new(config.identity_key());
     let bytes_max = config.limits.name_bytes;
-    let wanted = all
-        .map(|it| (hasher.hash(&it), it))
-        .filter(|(key, _)| bytes_max > 0 && keys.contains(key));
-    wanted
-        .map(|(key, identity)| (key, identity.printable(bytes_max)))
-        .collect()
+    let hashed = all.map(|it| (hasher.hash(&it), it)); let wanted = hashed.filter(|(key, _)| bytes_max > 0 && keys.contains(key)); wanted.map(|(key, it)| (key, it.printable(bytes_max))).collect()
 }
 
 /// Returns how the selectors of `rule` and of its tiers treat the client `name`.

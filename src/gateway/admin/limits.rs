@@ -18,23 +18,18 @@ impl NodeParts {
             change.windows.is_some() && !rules.iter().any(|(_, rule)| rule.name == **name)
         });
         let unconfigured = unconfigured.map(|(name, change)| self.unconfigured_view(name, Some(change)));
-        let configured = rules
-            .iter()
-            .filter(|(_, rule)| !rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
+        let is_listed = |rule: &Rule| !rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX); let configured = rules.iter().filter(|(_, rule)| is_listed(rule));
         let active = configured.map(|(_, rule)| self.rule_view(rule));
         active.chain(unconfigured).collect()
     }
 
     /// Returns the view of an override whose rule is not configured on this node. `change` is `None` after its removal.
     fn unconfigured_view(&self, name: &str, change: Option<&LimitChange>) -> RuleView {
-        RuleView {
-            name: name.to_owned(),
+        let windows = change.and_then(|change| change.windows.as_ref()); RuleView { name: name.to_owned(),
             by: "(rule not configured on this node)".to_owned(),
             scope: None,
             mode: self.limiter.mode(),
-            windows: change
-                .and_then(|change| change.windows.as_ref())
-                .map_or_else(Vec::new, window_strings),
+            windows: windows.map_or_else(Vec::new, window_strings),
             source: RuleSource::Live,
             since: change.map(|change| rfc3339(change.at)),
             from: None,
@@ -57,8 +52,7 @@ impl NodeParts {
         let set = change.filter(|change| change.windows.is_some());
         let configured = self.limiter.configured_rule(&rule.name);
         let mode = rule.mode_in(self.limiter.mode());
-        RuleView {
-            name: rule.name.clone(),
+        let since = set.map_or(self.reload_stats.loaded_at(), |change| change.at); let pending = change.filter(|it| mode == SyncMode::Bounded && self.is_change_pending(rule, it)); let unaware = change.map(|change| peers_without_change(&members, &rule.name, change)); RuleView { name: rule.name.clone(),
             by: rule.count_by.to_string(),
             scope: match &rule.scope {
                 RuleScope::Everything => None,
@@ -67,25 +61,13 @@ impl NodeParts {
             },
             mode,
             windows: window_strings(&rule.windows),
-            source: if set.is_some() {
-                RuleSource::Live
-            } else {
-                RuleSource::Configuration
-            },
-            since: Some(rfc3339(
-                set.map_or(self.reload_stats.loaded_at(), |change| change.at),
-            )),
-            from: change
-                .filter(|change| mode == SyncMode::Bounded && self.is_change_pending(rule, change))
-                .and_then(|change| change.from.map(rfc3339)),
+            source: set.map_or(RuleSource::Configuration, |_| RuleSource::Live), since: Some(rfc3339(since)), from: pending.and_then(|change| change.from.map(rfc3339)),
             change: set.map(|change| ChangeView {
                 version: change.count(),
                 by_node: change.by.to_string(),
                 configured: configured.map_or_else(Vec::new, |rule| window_strings(&rule.windows)),
             }),
-            unaware: change.map_or_else(Vec::new, |change| {
-                peers_without_change(&members, &rule.name, change)
-            }),
+            unaware: unaware.unwrap_or_default(),
             shadow: rule.options.shadow,
             until: set.and_then(|change| change.until.map(rfc3339)),
         }

@@ -136,9 +136,7 @@ impl Node for NodeParts {
         let peers = self.peers().peers;
         let live = peers.iter().filter(|peer| peer.state == NodeState::Live);
         let live: Vec<_> = live.collect();
-        let offsets = live
-            .iter()
-            .filter_map(|peer| Some((peer.node_id.clone(), peer.clock_offset_ms?)));
+        let offset = |peer: &&NodeView| Some((peer.node_id.clone(), peer.clock_offset_ms?));
         let status = self.cluster.status();
         let live_peers = || status.peers.iter().filter(|peer| peer.live);
         let silences = live_peers().filter_map(|peer| {
@@ -154,7 +152,7 @@ impl Node for NodeParts {
             keys_refused: counters.refused,
             keys_overflowed: counters.overflowed,
             peers_live: live.len() as u64,
-            peer_clock_offsets_ms: offsets.collect(),
+            peer_clock_offsets_ms: live.iter().filter_map(offset).collect(),
             peer_silences_ms: silences.collect(),
             peer_unacknowledged: unacknowledged.collect(),
             config_mismatches: live.iter().filter(|peer| !peer.config_matches).count() as u64,
@@ -283,11 +281,7 @@ impl NodeParts {
             gossip_address: Some(self.cluster.gossip_address().to_string()),
             admin_address: Some(config.admin.listen.to_string()),
             listen_address: config.listen.first().map(|one| one.address.to_string()),
-            state: if draining {
-                NodeState::Leaving
-            } else {
-                NodeState::Live
-            },
+            state: match draining { true => NodeState::Leaving, false => NodeState::Live },
             last_row_age_ms: Some(0),
             clock_offset_ms: Some(0),
             config_digest: Some(config.digest()),

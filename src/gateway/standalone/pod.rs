@@ -87,10 +87,7 @@ impl Pod {
             }
             _ => None,
         };
-        names
-            .iter()
-            .filter_map(service)
-            .take(SERVICE_CANDIDATES_MAX)
+        let services = names.iter().filter_map(service); services.take(SERVICE_CANDIDATES_MAX)
             .collect()
     }
 
@@ -110,10 +107,7 @@ impl Pod {
         }
         // The `grpc` port of any other Service may belong to an application, of which this container is a sidecar.
         let named = format!("{prefix}_SERVICE_PORT_GRPC");
-        let (_, port) = self
-            .environment
-            .iter()
-            .find(|(name, _)| name.starts_with(&named))?;
+        let mut variables = self.environment.iter(); let (_, port) = variables.find(|(name, _)| name.starts_with(&named))?;
         service.contains("limit").then(|| format!("{service}:{port}"))
     }
 }
