@@ -78,9 +78,8 @@ impl<W: Write> Writer<W> {
         }
         // Ends a line that a failure has cut short.
         let mut separator: &[u8] = if self.is_mid_line { b"\n" } else { b"" };
-        let outcome = self
-            .write_all(&mut separator)
-            .and_then(|()| self.write_all(&mut rest));
+        let separated = self.write_all(&mut separator);
+        let outcome = separated.and_then(|()| self.write_all(&mut rest));
         if let Err(error) = &outcome {
             let lines = rest.iter().filter(|byte| **byte == b'\n').count();
             self.state.dropped_lines.fetch_add(lines as u64, Relaxed);

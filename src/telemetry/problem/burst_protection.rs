@@ -36,12 +36,8 @@ impl Degradation {
     /// Returns the problem of a link for a node that waits up to `wait`, and up to `service_wait` in its rate limit service.
     #[must_use]
     pub fn of(link: &LinkHealth, wait: Duration, service_wait: Option<Duration>) -> Option<Self> {
-        Self::from_link_state(
-            link.state,
-            link.round_trip.unwrap_or_default(),
-            wait,
-            service_wait,
-        )
+        let round_trip = link.round_trip.unwrap_or_default();
+        Self::from_link_state(link.state, round_trip, wait, service_wait)
     }
 
     fn from_link_state(
@@ -126,12 +122,8 @@ impl Degradation {
                 "if no node has just failed, check for packet loss and CPU throttling",
             ),
         };
-        Finding::new(
-            urgency,
-            self.code(),
-            format!("bursts can exceed limits: {cause}"),
-            remedy,
-        )
+        let problem = format!("bursts can exceed limits: {cause}");
+        Finding::new(urgency, self.code(), problem, remedy)
     }
 }
 

@@ -94,10 +94,8 @@ impl Registry {
         for (code, _) in self.by_code.extract_if(.., has_expired) {
             log_resolved(code);
         }
-        self.by_code
-            .values()
-            .flat_map(|entry| entry.problems.clone())
-            .collect()
+        let entries = self.by_code.values();
+        entries.flat_map(|entry| entry.problems.clone()).collect()
     }
 
     fn update(
@@ -117,10 +115,8 @@ impl Registry {
         if entry.logged_problems != problems
             && (entry.logged_problems.is_empty() || now.since(entry.logged_at) >= LOG_INTERVAL)
         {
-            problems
-                .iter()
-                .filter(|problem| !entry.logged_problems.contains(problem))
-                .for_each(log);
+            let is_new = |problem: &&Problem| !entry.logged_problems.contains(problem);
+            problems.iter().filter(is_new).for_each(log);
             (entry.logged_problems, entry.logged_at) = (problems.clone(), now);
         }
         (entry.problems, entry.expires_at) = (problems, expires_at);

@@ -406,12 +406,8 @@ impl Problem {
             Self::Service { condition, detail } => {
                 let (effect, remedy) = condition.texts();
                 let urgency = if condition.is_urgent() { Now } else { Soon };
-                Finding::new(
-                    urgency,
-                    condition.code(),
-                    format!("{nodes}: {effect} ({detail})"),
-                    remedy,
-                )
+                let problem = format!("{nodes}: {effect} ({detail})");
+                Finding::new(urgency, condition.code(), problem, remedy)
             }
             Self::PeerServiceNotFound { why } => finding!(
                 Soon,
