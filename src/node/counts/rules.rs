@@ -38,7 +38,7 @@ impl RuleCounters {
             limiter,
             counts,
             rules,
-            admitted: admitted,
+            admitted,
         }
     }
 

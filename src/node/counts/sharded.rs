@@ -52,10 +52,8 @@ impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
     /// Passes the shards of each name to `read`, and returns the results.
     pub fn read<R>(&self, read: impl Fn(&K, &mut dyn Iterator<Item = &T>) -> R) -> Vec<R> {
         let by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
-        let tallies = by_name.iter();
-        tallies
-            .map(|(name, tally)| read(name, &mut tally.shards()))
-            .collect()
+        let read_shards = |(name, tally): (&K, &Arc<Sharded<T>>)| read(name, &mut tally.shards());
+        by_name.iter().map(read_shards).collect()
     }
 }
 

@@ -23,10 +23,8 @@ const UNAUTHENTICATED: u16 = 16;
 /// Returns whether the content type is `application/grpc`, optionally with parameters or a suffix such as `+proto`. gRPC-Web
 /// (`application/grpc-web`) is a different protocol.
 pub fn is_grpc(headers: &HeaderMap) -> bool {
-    let Some(content_type) = headers.get(header::CONTENT_TYPE) else {
-        return false;
-    };
-    let content_type = content_type.as_bytes();
+    let content_type = headers.get(header::CONTENT_TYPE);
+    let content_type = content_type.map(HeaderValue::as_bytes).unwrap_or_default();
     let Some((start, rest)) = content_type.split_at_checked(MEDIA_TYPE.len()) else {
         return false;
     };

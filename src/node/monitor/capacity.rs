@@ -29,9 +29,7 @@ impl CapacityStats {
             "keys_max",
             &[],
             "Counters that the counter table can hold",
-            |it, to| {
-                to.one(it.max_keys);
-            },
+            |it, to| to.one(it.max_keys),
         ),
         counter(
             "capacity_losses",

@@ -66,6 +66,7 @@ impl ClusterState {
         let has_live_peer = views.iter().any(|peer| peer.state == NodeState::Live);
         let current = peers::current(&peers::incarnation(this), &views, &peers::departed(&members));
         let names = status.discovery.names.iter();
+        let unresolved = names.filter_map(|name| Some((name.name.clone(), name.error.clone()?)));
         Self {
             mode: Some(limiter.mode()),
             is_superseded: cluster.superseded(),
@@ -73,9 +74,7 @@ impl ClusterState {
             credential_mismatches: credential_mismatches(&members, &cluster.credentials_digests()),
             has_share: has_share(&members),
             is_alone: status.discovery.addresses > 1 && !has_live_peer,
-            unresolved_names: names
-                .filter_map(|name| Some((name.name.clone(), name.error.clone()?)))
-                .collect(),
+            unresolved_names: unresolved.collect(),
             roster_size: status.escrow.members,
             unreachable_members: status.escrow.members_missing,
             exceeded_limits: exceeded_limits(&status.audit, limiter),
@@ -91,10 +90,8 @@ impl ClusterState {
         }
         let (dead, live): (Vec<_>, Vec<_>) =
             self.peers.iter().partition(|peer| peer.state == NodeState::Dead);
-        let mut problems: Vec<_> = dead
-            .into_iter()
-            .map(|peer| self.unreachable_problem(peer))
-            .collect();
+        let unreachable = dead.into_iter().map(|peer| self.unreachable_problem(peer));
+        let mut problems: Vec<_> = unreachable.collect();
         problems.extend(self.mismatches(&live));
         let unresolved = self.unresolved_names.iter().cloned();
         problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound { name, why }));

@@ -117,9 +117,8 @@ impl Monitor {
     pub fn peer_problems(&self) -> BTreeMap<ReplicaId, Vec<Problem>> {
         let troubles = self.cluster.troubles().into_iter();
         let published = troubles.filter(|(replica, _)| *replica != self.replica);
-        published
-            .map(|(replica, text)| (replica, problem::decode(&text)))
-            .collect()
+        let decoded = published.map(|(replica, text)| (replica, problem::decode(&text)));
+        decoded.collect()
     }
 
     /// Returns a set in which any holder of the monitor can raise problems.
