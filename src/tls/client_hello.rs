@@ -75,10 +75,8 @@ impl<'i> Input<'i> {
 
     /// Reads a vector with a length prefix of `length_bytes` bytes (RFC 8446 §3.4).
     fn vector(&mut self, length_bytes: usize) -> Option<Self> {
-        let length = self
-            .take(length_bytes)?
-            .iter()
-            .fold(0, |sum, byte| sum << 8 | usize::from(*byte));
+        let digits = self.take(length_bytes)?.iter();
+        let length = digits.fold(0, |sum, byte| sum << 8 | usize::from(*byte));
         self.take(length).map(Self)
     }
 }

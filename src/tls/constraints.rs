@@ -50,11 +50,8 @@ pub(crate) fn check_chain(
     check_leaf(leaf, purpose, now)?;
     for (index, issuer) in issuers.iter().enumerate() {
         // Self-issued certificates only replace the key of a CA (RFC 5280 §6.1).
-        let below: Vec<_> = issuers
-            .iter()
-            .take(index)
-            .filter(|ca| !ca.is_self_issued())
-            .collect();
+        let lower = issuers.iter().take(index);
+        let below: Vec<_> = lower.filter(|ca| !ca.is_self_issued()).collect();
         let path_length_max = issuer.extensions.path_length_max;
         let checked = check_issuer(issuer, purpose, now).and_then(|()| {
             if path_length_max.is_some_and(|max| below.len() as u64 > max) {
@@ -147,11 +144,8 @@ fn has_extended_usage(certificate: &CertFields, purpose: Purpose) -> bool {
         Purpose::Client => CLIENT_USAGES,
     };
     let usages = certificate.extensions.extended_key_usage.as_ref();
-    usages.is_none_or(|usages| {
-        any_of
-            .iter()
-            .any(|id| usages.iter().any(|usage| usage == id.as_bytes()))
-    })
+    let is_accepted = |usage: &Vec<u8>| any_of.iter().any(|id| usage == id.as_bytes());
+    usages.is_none_or(|usages| usages.iter().any(is_accepted))
 }
 
 fn format_date(time: UnixTime) -> String {
@@ -183,29 +177,23 @@ fn permits_common_names(subtrees: &[Subtree], leaf: &CertFields) -> bool {
 /// Checks the email addresses in a subject against the email constraints (RFC 5280 §4.2.1.10).
 fn permits_emails(subtrees: &[Subtree], certificate: &CertFields) -> bool {
     let is_within = |address: &[u8], base: &[u8]| {
-        let (mailbox, host) = match base.iter().rposition(|byte| *byte == b'@') {
-            Some(at) => base.split_at(at),
-            None => base.split_at(0),
-        };
+        let at = base.iter().rposition(|byte| *byte == b'@');
+        let (mailbox, host) = base.split_at(at.unwrap_or(0));
         without_suffix(address, host).is_some_and(|rest| match host.first() {
             Some(b'@') => mailbox.is_empty() || rest == mailbox,
             Some(b'.') => rest.contains(&b'@'),
             _ => rest.ends_with(b"@"),
         })
     };
-    certificate.attributes(EMAIL_ADDRESS).is_some_and(|addresses| {
-        addresses
-            .iter()
-            .all(|address| permits_name(subtrees, EMAIL_TAG, |base| is_within(address, base)))
-    })
+    let permits = |address: &Vec<u8>| permits_name(subtrees, EMAIL_TAG, |base| is_within(address, base));
+    let addresses = certificate.attributes(EMAIL_ADDRESS);
+    addresses.is_some_and(|addresses| addresses.iter().all(permits))
 }
 
 /// Whether a name is in no excluded subtree of its form, and in a permitted one if there are any.
 fn permits_name(subtrees: &[Subtree], form: u32, is_within: impl Fn(&[u8]) -> bool) -> bool {
-    let (permitted, excluded): (Vec<&Subtree>, Vec<&Subtree>) = subtrees
-        .iter()
-        .filter(|subtree| subtree.name_tag == form)
-        .partition(|subtree| subtree.is_permitted);
+    let of_form = subtrees.iter().filter(|subtree| subtree.name_tag == form);
+    let (permitted, excluded): (Vec<&Subtree>, Vec<_>) = of_form.partition(|it| it.is_permitted);
     let matches = |subtrees: &[&Subtree]| subtrees.iter().any(|subtree| is_within(&subtree.base));
     (permitted.is_empty() || matches(&permitted)) && !matches(&excluded)
 }

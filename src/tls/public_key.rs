@@ -42,13 +42,8 @@ pub fn unsupported_key(certificate: &CertificateDer<'_>) -> Option<String> {
 
 pub(crate) fn unsupported_key_type(certificate: &Certificate, rsa_bits_max: usize) -> Option<String> {
     let key = certificate.tbs_certificate().subject_public_key_info();
-    let curve = || {
-        key.algorithm
-            .parameters
-            .as_ref()?
-            .decode_as::<ObjectIdentifier>()
-            .ok()
-    };
+    let parameters = key.algorithm.parameters.as_ref();
+    let curve = || parameters?.decode_as::<ObjectIdentifier>().ok();
     match key.algorithm.oid {
         ED25519 => None,
         ED448 => Some("Ed448".to_owned()),
@@ -85,10 +80,8 @@ pub(crate) fn verify<'a>(
     signature: &[u8],
 ) -> Result<(), Error> {
     let key = signer.tbs_certificate().subject_public_key_info();
-    let bytes = key
-        .subject_public_key
-        .as_bytes()
-        .ok_or(CertificateError::BadEncoding)?;
+    let bytes = key.subject_public_key.as_bytes();
+    let bytes = bytes.ok_or(CertificateError::BadEncoding)?;
     let mut fitting = algorithms
         .into_iter()
         .filter(|algorithm| is_algorithm(&key.algorithm, &algorithm.public_key_alg_id()));
@@ -100,7 +93,6 @@ pub(crate) fn verify<'a>(
 
 /// Parses a certificate if it has X.509 version 1, whose key rustls cannot read.
 pub(crate) fn parse_version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
-    parse(der)
-        .ok()
-        .filter(|certificate| certificate.tbs_certificate().version() == Version::V1)
+    let certificate = parse(der).ok()?;
+    (certificate.tbs_certificate().version() == Version::V1).then_some(certificate)
 }

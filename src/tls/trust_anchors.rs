@@ -95,12 +95,11 @@ impl Anchors {
         role: PeerRole<'_>,
         now: UnixTime,
     ) -> Result<(), Error> {
-        let verified = self
-            .find_path(leaf, chain, role.purpose(), now)
-            .and_then(|()| match role {
-                PeerRole::Server(name) => verify_server_name(&ParsedCertificate::try_from(leaf)?, name),
-                PeerRole::Client => Ok(()),
-            });
+        let path = self.find_path(leaf, chain, role.purpose(), now);
+        let verified = path.and_then(|()| match role {
+            PeerRole::Server(name) => verify_server_name(&ParsedCertificate::try_from(leaf)?, name),
+            PeerRole::Client => Ok(()),
+        });
         match verified {
             Err(error) if self.source == AnchorSource::CaFile => {
                 direct_trust::verify_fallback(&self.anchors, leaf, role, now, error)
@@ -130,15 +129,8 @@ impl Anchors {
         };
         let algorithms = provider().signature_verification_algorithms.all;
         let parsed = EndEntityCert::try_from(leaf).map_err(from_webpki)?;
-        let path = parsed.verify_for_usage(
-            algorithms,
-            &self.store.roots,
-            chain,
-            now,
-            usage,
-            None,
-            Some(&check),
-        );
+        let roots = &self.store.roots;
+        let path = parsed.verify_for_usage(algorithms, roots, chain, now, usage, None, Some(&check));
         path.map(drop)
             .map_err(|error| violation.take().unwrap_or_else(|| from_webpki(error)))
     }
