@@ -226,7 +226,10 @@ impl<'a> Section<'a> {
         };
         Some(match node.value {
             Value::Scalar(_) | Value::Map(_) => element((path, node)).into_iter().collect(),
-            _ => self.elements(node, &path).filter_map(element).collect(),
+            _ => {
+                let elements = self.elements_up_to(node, &path, LIST_ITEMS_MAX);
+                elements.filter_map(element).collect()
+            }
         })
     }
 
@@ -343,14 +346,6 @@ impl<'a> Section<'a> {
 
     fn path(&self, key: &str) -> KeyPath {
         self.at.path.child(&sanitize_for_message(key))
-    }
-
-    fn elements(
-        &self,
-        node: &'a Node,
-        path: &KeyPath,
-    ) -> impl Iterator<Item = (KeyPath, &'a Node)> + use<'a> {
-        self.elements_up_to(node, path, LIST_ITEMS_MAX)
     }
 
     fn elements_up_to(

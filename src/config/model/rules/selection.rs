@@ -200,9 +200,8 @@ impl Config {
             .filter(|it| own.is_some_and(|own| own.set() == it.set()))
             .collect();
         let matches = |rule: &RuleDefinition, deny: &[RuleSelector]| {
-            let only = [&*rule.only, &*rule.within]
-                .into_iter()
-                .filter(|list| !list.is_empty());
+            let lists = [&*rule.only, &*rule.within];
+            let only = lists.into_iter().filter(|list| !list.is_empty());
             match RuleMatch::evaluate(only, &*rule.exempt, deny, any) {
                 found if is_own(rule) || own.is_some_and(|own| covers_scope_of(rule, own)) => found,
                 _ => RuleMatch::NotSelected,

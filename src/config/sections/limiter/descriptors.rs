@@ -150,9 +150,8 @@ impl DescriptorReader<'_> {
         let key = section.value("key", parse_descriptor_text);
         let value = section.optional_value("value", parse_descriptor_text);
         let path = key.as_ref().map_or(path.to_owned(), |key| {
-            let value = value
-                .as_ref()
-                .map_or(String::new(), |value| format!("={}", percent_encode(value)));
+            let encoded = value.as_deref().map(percent_encode);
+            let value = encoded.map_or(String::new(), |value| format!("={value}"));
             format!("{path}/{}{value}", percent_encode(&key.value))
         });
         let mut replaces = Vec::new();
@@ -337,9 +336,8 @@ fn parse_time_unit(text: &str) -> Result<Period, BadValue> {
         return fail(format!("unknown unit `{}`", sanitize_for_message(text)), remedy);
     }
     let period = if lower == "week" { "7d" } else { lower.as_str() };
-    period
-        .parse()
-        .or_else(|error: weir_rules::RuleError| fail(error.to_string(), ""))
+    let parsed = period.parse::<Period>();
+    parsed.or_else(|error| fail(error.to_string(), ""))
 }
 
 fn unit_text(period: Period) -> String {

@@ -109,8 +109,7 @@ fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
         if let PathMatch::Regex(pattern) = &one.path {
             patterns.push(pattern);
         }
-        let headers = one.headers.iter();
-        let headers = headers.map(|header| &header.value);
+        let headers = one.headers.iter().map(|header| &header.value);
         for value in headers.chain(one.query.iter().map(|parameter| &parameter.value)) {
             if let ValueMatch::Regex(pattern) = value {
                 patterns.push(pattern);
@@ -145,10 +144,8 @@ fn describe_match(one: &RouteMatch, value: impl Fn(&str) -> String) -> String {
         ValueMatch::Exact(text) => format!("={}", value(text)),
         ValueMatch::Regex(pattern) => format!("~{}", value(pattern.as_str())),
     };
-    let headers = one
-        .headers
-        .iter()
-        .map(|header| format!("{}{}", header.name, value(&header.value)));
+    let headers = one.headers.iter();
+    let headers = headers.map(|header| format!("{}{}", header.name, value(&header.value)));
     let query = one.query.iter();
     let query = query.map(|parameter| format!("?{:?}{}", parameter.name, value(&parameter.value)));
     let scheme = one.scheme.map(|scheme| scheme.as_str().to_owned());

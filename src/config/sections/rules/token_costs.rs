@@ -17,9 +17,8 @@ const MODELS_MAX: usize = 10_000;
 
 /// Returns whether `rule` has `hits.usage: cost`, without marking the key as read.
 pub(crate) fn counts_money(rule: &Section<'_>) -> bool {
-    let usage = rule
-        .peek("hits")
-        .and_then(|hits| hits.get("usage")?.node.as_text());
+    let hits = rule.peek("hits");
+    let usage = hits.and_then(|hits| hits.get("usage")?.node.as_text());
     usage.is_some_and(|text| is_priced(text) == Ok(true))
 }
 
@@ -51,21 +50,18 @@ pub(crate) fn read(hits: &mut Section<'_>, report: &ErrorCollector) -> Option<Ar
         let at = hits.locate(key);
         report.error(&at, "cannot be combined with `usage`", "remove one of them");
     }
-    Some(Arc::new(if is_priced {
-        TokenCost::Priced(prices)
-    } else {
-        TokenCost::PerToken
+    Some(Arc::new(match is_priced {
+        true => TokenCost::Priced(prices),
+        false => TokenCost::PerToken,
     }))
 }
 
 fn is_priced(text: &str) -> Result<bool, BadValue> {
+    let problem = || format!("unknown usage `{}`", sanitize_for_message(text));
     match bool_to_on_off(text) {
         "tokens" => Ok(false),
         "cost" => Ok(true),
-        _ => fail(
-            format!("unknown usage `{}`", sanitize_for_message(text)),
-            "use `tokens` or `cost`",
-        ),
+        _ => fail(problem(), "use `tokens` or `cost`"),
     }
 }
 
@@ -109,16 +105,13 @@ fn price(text: &str) -> Result<u64, BadValue> {
     let number = text.strip_prefix('$').unwrap_or(text).parse::<f64>().ok();
     let number = number.filter(|number| (0.0..=f64::from(PRICE_MAX)).contains(number));
     let millionths = number.map(|number: f64| (number * Price::UNIT as f64).round() as u64);
-    match millionths.filter(|millionths| Some(from_millionths(*millionths)) == number) {
-        Some(millionths) => Ok(millionths),
-        None => invalid(
-            "price",
-            text,
-            format!(
-                "write the price of a million tokens as a number from 0 to {PRICE_MAX} with up to 6 decimal places, such as `2.5`"
-            ),
-        ),
+    if let Some(millionths) = millionths.filter(|millionths| Some(from_millionths(*millionths)) == number) {
+        return Ok(millionths);
     }
+    let remedy = format!(
+        "write the price of a million tokens as a number from 0 to {PRICE_MAX} with up to 6 decimal places, such as `2.5`"
+    );
+    invalid("price", text, remedy)
 }
 
 fn from_millionths(millionths: u64) -> f64 {

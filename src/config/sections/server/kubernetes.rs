@@ -282,11 +282,8 @@ fn label_value(text: &str) -> Result<String, BadValue> {
 /// Parses a label or annotation key: a name with an optional `DOMAIN/` prefix.
 fn label_key(text: &str) -> Result<String, BadValue> {
     let (domain, name) = text.rsplit_once('/').unwrap_or(("a", text));
-    if domain.len() <= 253
-        && is_dns_like(domain, b"-.")
-        && name.len() <= LABEL_BYTES_MAX
-        && is_dns_like(name, b"-_.")
-    {
+    let is_domain = domain.len() <= 253 && is_dns_like(domain, b"-.");
+    if is_domain && name.len() <= LABEL_BYTES_MAX && is_dns_like(name, b"-_.") {
         return Ok(text.to_owned());
     }
     let remedy = "use NAME or DOMAIN/NAME, such as `app.kubernetes.io/name`";
@@ -295,9 +292,8 @@ fn label_key(text: &str) -> Result<String, BadValue> {
 
 /// Parses a label or annotation key, or a key prefix followed by `*`.
 fn label_key_pattern(text: &str) -> Result<String, BadValue> {
-    let example = text
-        .strip_suffix('*')
-        .map_or(text.to_owned(), |start| format!("{start}a"));
+    let start = text.strip_suffix('*');
+    let example = start.map_or(text.to_owned(), |start| format!("{start}a"));
     if label_key(&example).is_ok() {
         return Ok(text.to_owned());
     }

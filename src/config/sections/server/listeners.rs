@@ -32,9 +32,8 @@ pub(crate) static LISTEN: Setting<SocketAddr> = key(
 .to_json(|config| {
     let is_auth = |index| config.downstream.forward_auth_listeners.contains(&index);
     let listeners = config.listen.iter().enumerate();
-    listeners
-        .map(|(index, one)| one.to_json(is_auth(index)))
-        .collect()
+    let entries = listeners.map(|(index, one)| one.to_json(is_auth(index)));
+    entries.collect()
 })
 .parse_with(socket_addr);
 
@@ -274,13 +273,11 @@ fn certificate_host(text: &str) -> Result<String, BadValue> {
 }
 
 fn tls_version(text: &str) -> Result<TlsVersion, BadValue> {
+    let problem = || format!("unsupported TLS version `{}`", sanitize_for_message(text));
     match text {
         "1.2" => Ok(TlsVersion::Tls12),
         "1.3" => Ok(TlsVersion::Tls13),
-        _ => fail(
-            format!("unsupported TLS version `{}`", sanitize_for_message(text)),
-            "use `1.2` or `1.3`",
-        ),
+        _ => fail(problem(), "use `1.2` or `1.3`"),
     }
 }
 

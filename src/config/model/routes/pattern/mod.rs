@@ -65,10 +65,9 @@ impl Pattern {
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
         let prefix = self.literal_prefix.as_bytes();
+        let is_prefix = |start: &[u8]| start.eq_ignore_ascii_case(prefix);
         let has_prefix = match self.ignores_case {
-            true => text
-                .get(..prefix.len())
-                .is_some_and(|start| start.eq_ignore_ascii_case(prefix)),
+            true => text.get(..prefix.len()).is_some_and(is_prefix),
             false => text.starts_with(prefix),
         };
         has_prefix && self.compiled.regex.is_match(text)
