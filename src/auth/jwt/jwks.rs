@@ -264,9 +264,8 @@ impl JwksCache {
             (Some(tenant), Some(issuer)) => tenant.accepts_key_of(issuer),
             _ => true,
         };
-        let named = keys
-            .iter()
-            .filter(|jwk| id.is_none() || jwk.id.is_none() || jwk.id.as_deref() == id);
+        let is_named = |jwk: &&Jwk| id.is_none() || jwk.id.is_none() || jwk.id.as_deref() == id;
+        let named = keys.iter().filter(is_named);
         if token.is_signed_by(named.filter(is_for_tenant).map(|jwk| &jwk.key)) {
             return Ok(());
         }

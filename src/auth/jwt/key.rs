@@ -83,11 +83,10 @@ impl TokenKey {
         if let Ok(key) = DecodingKey::from_rsa_pem(pem) {
             let is_short =
                 matches!(key.kind(), DecodingKeyKind::SecretOrDer(der) if der.len() < RSA_DER_BYTES_MIN);
-            return if is_short {
-                Err(NoKey::Short)
-            } else {
-                Ok(Self::new(key, text))
-            };
+            if is_short {
+                return Err(NoKey::Short);
+            }
+            return Ok(Self::new(key, text));
         }
         if let Ok(key) = DecodingKey::from_ed_pem(pem) {
             return Ok(Self::new(key, text));
