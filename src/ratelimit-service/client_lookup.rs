@@ -83,11 +83,8 @@ impl ClientLookup<'_> {
         let Some((rule_index, _)) = rules.iter().find(|(_, known)| known.name == rule.name) else {
             return false;
         };
-        let charge = Charge {
-            rule: rule_index,
-            key,
-            hits: Hits::ONE,
-        };
+        let (rule, hits) = (rule_index, Hits::ONE);
+        let charge = Charge { rule, key, hits };
         let states = self.limiter.peek(&[charge], self.now).windows;
         states
             .iter()
@@ -145,9 +142,8 @@ pub(super) fn identity<'k>(
     match (&rule.count_by, key) {
         (CountBy::All, _) => Ok(Identity::All),
         (CountBy::Ip, Some(key)) => {
-            let address = std::str::from_utf8(key)
-                .ok()
-                .and_then(|text| text.parse::<IpAddr>().ok());
+            let text = std::str::from_utf8(key).ok();
+            let address = text.and_then(|text| text.parse::<IpAddr>().ok());
             let address = address.ok_or_else(|| RequestError::KeyNotIp(name()))?;
             Ok(rule.prefixes(prefixes).identity(address))
         }

@@ -166,18 +166,16 @@ impl EnvoyStats {
 
     /// Returns the counters of a descriptor whose limit came with the request.
     pub(crate) fn for_override(&self, domain: &str, entries: &[Entry]) -> Arc<LimitStats> {
-        let parts = entries
-            .iter()
-            .map(|(key, value)| (&**key, Some(&**value).filter(|value| !value.is_empty())));
+        let parts = entries.iter();
+        let parts = parts.map(|(key, value)| (&**key, Some(&**value).filter(|value| !value.is_empty())));
         self.lookup(Some(&key(domain, parts)), wall_clock(), || {
             key(domain, entries.iter().map(|(key, _)| (&**key, None)))
         })
     }
 
     pub(crate) fn for_unknown_domain(&self, domain: &str) -> Arc<LimitStats> {
-        self.lookup(Some(&key(domain, std::iter::empty())), wall_clock(), || {
-            "other".to_owned()
-        })
+        let key = key(domain, std::iter::empty());
+        self.lookup(Some(&key), wall_clock(), || "other".to_owned())
     }
 
     fn lookup(
@@ -187,9 +185,8 @@ impl EnvoyStats {
         configured: impl FnOnce() -> String,
     ) -> Arc<LimitStats> {
         let stats = request_key.and_then(|key| self.find_or_add(key, REQUEST_KEYS_MAX, now));
-        let stats = stats
-            .or_else(|| self.find_or_add(&configured(), KEYS_MAX, now))
-            .unwrap_or_default();
+        let stats = stats.or_else(|| self.find_or_add(&configured(), KEYS_MAX, now));
+        let stats = stats.unwrap_or_default();
         stats.used_at.store(now.0, Relaxed);
         stats
     }
@@ -240,9 +237,8 @@ impl EnvoyStats {
         let table = self.limits.read().unwrap_or_else(PoisonError::into_inner);
         let limits = table.by_key.clone();
         drop(table);
-        let mut counters: Vec<_> = nonzero_counts(&SERVICE_STAT_NAMES, &self.service_counts)
-            .map(|(name, count)| (name.to_owned(), count))
-            .collect();
+        let service = nonzero_counts(&SERVICE_STAT_NAMES, &self.service_counts);
+        let mut counters: Vec<_> = service.map(|(name, count)| (name.to_owned(), count)).collect();
         for (key, stats) in limits {
             let key = sanitize(&key);
             let named = |(name, count)| (format!("ratelimit.service.rate_limit.{key}.{name}"), count);
@@ -262,10 +258,8 @@ impl EnvoyStats {
     pub(super) fn response_times(&self) -> (Vec<u64>, Duration) {
         let counts = self.response_histogram.iter().map(|count| count.load(Relaxed));
         let counts = counts.collect();
-        (
-            counts,
-            Duration::from_micros(self.response_sum_micros.load(Relaxed)),
-        )
+        let sum = Duration::from_micros(self.response_sum_micros.load(Relaxed));
+        (counts, sum)
     }
 }
 

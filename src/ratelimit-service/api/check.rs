@@ -210,48 +210,44 @@ impl CheckRequest {
             }
             Err(error) => {
                 evaluator.metrics.record_call(Api::Check, CallOutcome::Malformed);
-                let parse_denied_status = match error {
+                let status = match error {
                     RequestError::UnknownRule(_) => StatusCode::NOT_FOUND,
                     _ => StatusCode::BAD_REQUEST,
                 };
-                error_response(parse_denied_status, &error.to_string())
+                error_response(status, &error.to_string())
             }
         }
     }
 
     fn respond(&self, result: &ServiceDecision) -> Response<Body> {
-        let parse_denied_status = match result.is_denied {
+        let status = match result.is_denied {
             // As in the proxy: a retry cannot succeed.
             true if result.is_forbidden => StatusCode::FORBIDDEN,
             true => self.denied_status,
             false => StatusCode::OK,
         };
-        let limited = result
-            .statuses
-            .iter()
-            .filter(|parse_denied_status| parse_denied_status.window.is_some());
+        let limited = result.statuses.iter().filter(|status| status.window.is_some());
         let tightest = limited.min_by_key(|it| (!it.is_over_limit, it.window.map(|window| window.remaining)));
-        let window = tightest.and_then(|parse_denied_status| parse_denied_status.window);
+        let window = tightest.and_then(|status| status.window);
+        let rule = tightest.map(|status| status.rule.as_str());
         let view = ResponseBody {
             allowed: !result.is_denied,
-            rule: tightest
-                .map(|parse_denied_status| parse_denied_status.rule.as_str())
-                .filter(|rule| !rule.is_empty()),
+            rule: rule.filter(|rule| !rule.is_empty()),
             limit: window.map(|window| window.limit),
             remaining: window.map(|window| window.remaining),
             reset: window.map(|window| window.reset_seconds),
             period: window.map(|window| window.label()),
             reason: result.is_denied.then_some(result.denial_reason),
         };
-        let mut response = json(parse_denied_status, &view);
+        let mut response = json(status, &view);
         response.headers_mut().extend(result.headers.clone());
         response
     }
 }
 
 /// Returns an error response with `message` in a JSON body.
-pub(crate) fn error_response(parse_denied_status: StatusCode, message: &str) -> Response<Body> {
-    json(parse_denied_status, &serde_json::json!({ "message": message }))
+pub(crate) fn error_response(status: StatusCode, message: &str) -> Response<Body> {
+    json(status, &serde_json::json!({ "message": message }))
 }
 
 #[derive(Serialize)]
@@ -334,8 +330,7 @@ fn parse_optional<T: FromStr>(
 
 fn parse_denied_status(number: Option<u16>) -> Result<StatusCode, CheckParseError> {
     let number = number.unwrap_or(429);
-    let parse_denied_status = StatusCode::from_u16(number)
-        .ok()
-        .filter(StatusCode::is_client_error);
-    parse_denied_status.ok_or(CheckParseError::DeniedStatus)
+    let status = StatusCode::from_u16(number).ok();
+    let status = status.filter(StatusCode::is_client_error);
+    status.ok_or(CheckParseError::DeniedStatus)
 }

@@ -106,9 +106,8 @@ impl Router {
 
     async fn check(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
         let malformed = |status, message: &str| {
-            self.evaluator
-                .metrics
-                .record_call(Api::Check, CallOutcome::Malformed);
+            let metrics = &self.evaluator.metrics;
+            metrics.record_call(Api::Check, CallOutcome::Malformed);
             check::error_response(status, message)
         };
         let parsed = match *request.method() {
@@ -147,9 +146,8 @@ impl Router {
         let Some(token) = &self.token_hash else {
             return true;
         };
-        let given = headers
-            .get(AUTHORIZATION)
-            .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        let header = headers.get(AUTHORIZATION);
+        let given = header.and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         given.is_some_and(|given| <[u8; 32]>::from(Sha256::digest(given)) == *token)
     }
 }

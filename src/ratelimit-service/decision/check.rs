@@ -37,10 +37,8 @@ impl Evaluator {
         let descriptors = config.descriptors()?;
         self.report_ignored_list(&config);
         let domain = descriptors.tree.domain(domain);
-        let mut matches: Vec<_> = requested
-            .iter()
-            .map(|requested| descriptors.find(domain, &requested.entries))
-            .collect();
+        let matches = requested.iter().map(|it| descriptors.find(domain, &it.entries));
+        let mut matches: Vec<_> = matches.collect();
         drop_replaced(&mut matches);
         let counted = requested.iter().zip(&matches).map(|(requested, found)| {
             found.map_or_else(Cow::default, |found| {
@@ -76,9 +74,8 @@ impl Evaluator {
         for (at, item) in items.iter().enumerate().filter(|(_, item)| !enforcing(item)) {
             shadows.extend(charges([item])?.first().map(|charge| (at, *charge)));
         }
-        self.decider
-            .resync(counted.iter().chain(&read_only).copied(), WaitBudget::UNLIMITED)
-            .await;
+        let all_charges = counted.iter().chain(&read_only).copied();
+        self.decider.resync(all_charges, WaitBudget::UNLIMITED).await;
         let now = wall_clock();
         let peeked = self.limiter().peek(&read_only, now);
         let has_zero_limit = items.iter().filter(enforcing).any(CheckItem::is_zero_limit);
@@ -109,26 +106,23 @@ impl Evaluator {
             config.counters.count_admitted(rules, METRICS_SHARD);
             self.record_usage(&counted, &decision, now);
         }
+        let clients = self.limiter().clients();
         if is_new {
             let charged = items.iter().filter(|item| item.rule_and_key().is_some());
             charged.for_each(|item| self.limiter().names().record(item.key, &item.identity));
-            self.limiter()
-                .clients()
-                .replicate_denied_name(&decision, &counted, now);
+            clients.replicate_denied_name(&decision, &counted, now);
         }
-        if self.limiter().clients().needs_tracking() {
+        if clients.needs_tracking() {
             for (item, (rule, key)) in items.iter().filter_map(|item| Some((item, item.rule_and_key()?))) {
-                self.limiter()
-                    .clients()
-                    .track_client(rule, key, &item.identity, now);
+                clients.track_client(rule, key, &item.identity, now);
             }
         }
         if let Some(announcement) = announcement {
             announcement.sent().await;
         }
-        let shadowed = shadows
-            .iter()
-            .map(|(at, charge)| (*at, self.count_shadow(config, *charge, &items[*at], is_denied)));
+        let shadowed = shadows.iter();
+        let shadowed =
+            shadowed.map(|(at, charge)| (*at, self.count_shadow(config, *charge, &items[*at], is_denied)));
         let shadowed: HashMap<usize, Decision> = shadowed.collect();
         let counted_states = states_by_key(&counted, &decision);
         let peeked_states = states_by_key(&read_only, &peeked);

@@ -53,9 +53,8 @@ impl Evaluator {
         self.report_ignored_list(&config);
         let domain = descriptors.tree.domain(&call.domain);
         if let (None, Some(stats)) = (domain, stats) {
-            stats
-                .for_unknown_domain(&call.domain)
-                .add(LimitStat::DomainNotFound, call.descriptors.len() as u64);
+            let counters = stats.for_unknown_domain(&call.domain);
+            counters.add(LimitStat::DomainNotFound, call.descriptors.len() as u64);
         }
         let limits = limits(self.limiter(), &config, descriptors, domain, call);
         let limited = limits.iter().flatten();
@@ -73,9 +72,8 @@ impl Evaluator {
                 statuses.push(LimitStatus::default());
                 continue;
             };
-            let counted = matches!(limited.matched.limit, ResolvedLimit::Rule(_))
-                .then(|| counts.next())
-                .flatten();
+            let is_counted = matches!(limited.matched.limit, ResolvedLimit::Rule(_));
+            let counted = is_counted.then(|| counts.next()).flatten();
             let (status, hit) = self.status_and_stats(&config, limited, counted.as_ref());
             if let Some(counted) = &counted {
                 let is_shadow = limited.matched.shadow || behavior.shadow_mode;
@@ -164,9 +162,8 @@ impl Evaluator {
             _ => {}
         }
         if is_new {
-            self.limiter()
-                .names()
-                .record(*key, &Identity::Descriptor(&limited.counted_entries));
+            let identity = Identity::Descriptor(&limited.counted_entries);
+            self.limiter().names().record(*key, &identity);
         }
     }
 
@@ -211,10 +208,9 @@ fn limits<'a>(
         Some((limit.requests_per_unit, Unit::from_number(limit.unit)?))
     };
     let configured = |descriptor: &CallDescriptor| descriptors.find(domain, &descriptor.entries);
-    let matches = call
-        .descriptors
-        .iter()
-        .map(|descriptor| requested(descriptor).map_or_else(|| configured(descriptor), |_| None));
+    let matches = call.descriptors.iter();
+    let matches =
+        matches.map(|descriptor| requested(descriptor).map_or_else(|| configured(descriptor), |_| None));
     let mut matches: Vec<_> = matches.collect();
     drop_replaced(&mut matches);
     let limited = |(descriptor, found): (&'a CallDescriptor, Option<Match<'a>>)| {
@@ -312,9 +308,8 @@ fn append_decision(all: &mut Decision, mut next: Decision) {
         Verdict::Admitted => None,
     };
     if let (Verdict::Denied { window }, true) = (next.outcome, end(&next) > end(all)) {
-        all.outcome = Verdict::Denied {
-            window: all.windows.len() + window,
-        };
+        let window = all.windows.len() + window;
+        all.outcome = Verdict::Denied { window };
         all.reason = next.reason;
     }
     all.windows.append(&mut next.windows);

@@ -95,14 +95,11 @@ impl Evaluator {
             Poll::Ready(counts) => counts,
             Poll::Pending => tokio::spawn(counting).await.expect("counting does not panic"),
         };
-        let due = counts
-            .iter()
-            .map(|counted| counted.decision.due)
-            .fold(self.sync_action_for_load(counts.len() as u64), SyncAction::max);
+        let due = counts.iter().map(|counted| counted.decision.due);
+        let due = due.fold(self.sync_action_for_load(counts.len() as u64), SyncAction::max);
         if let Some(announcement) = self.decider.announce(due) {
-            announcement
-                .sent_within(TOTAL_WAIT_MAX.saturating_sub(started.elapsed()))
-                .await;
+            let time_left = TOTAL_WAIT_MAX.saturating_sub(started.elapsed());
+            announcement.sent_within(time_left).await;
         }
         counts
     }
@@ -123,9 +120,8 @@ impl Evaluator {
         started: Instant,
     ) -> Vec<UpdateResult> {
         let charges = updates.iter().map(|update| update.charge(Hits::ONE));
-        self.decider
-            .resync(charges, WaitBudget::short(PAUSE_WAIT_MAX, LEASE_WAIT_MAX))
-            .await;
+        let budget = WaitBudget::short(PAUSE_WAIT_MAX, LEASE_WAIT_MAX);
+        self.decider.resync(charges, budget).await;
         if let Some(is_any_over) = stop_increment {
             self.stop_increments(&mut updates, is_any_over);
         }
@@ -133,10 +129,8 @@ impl Evaluator {
             return vec![self.apply(update, started).await];
         }
         // All descriptors wait for their leases at the same time.
-        let mut pending: Vec<_> = updates
-            .iter()
-            .map(|update| Box::pin(self.apply(*update, started)))
-            .collect();
+        let pending = updates.iter().map(|it| Box::pin(self.apply(*it, started)));
+        let mut pending: Vec<_> = pending.collect();
         let mut counts: Vec<_> = updates.iter().map(|_| None).collect();
         poll_fn(|context| {
             let all = pending.iter_mut().zip(&mut counts);
@@ -204,10 +198,8 @@ impl Evaluator {
         let now = self.set_request_limit(update);
         if !limiter.exceeds_counted(update.rule_index, update.key, hits, now) {
             self.count_denied_later(*update, hits, now);
-            return UpdateResult {
-                decision,
-                ..self.check(update)
-            };
+            let checked = self.check(update);
+            return UpdateResult { decision, ..checked };
         }
         let counted = self.adjust(update, Adjustment::Count(hits));
         decision.due = decision.due.max(counted.decision.due);
@@ -241,12 +233,8 @@ impl Evaluator {
 
     /// Changes the count regardless of the limit. The descriptor is over if the count then exceeds it.
     fn adjust(&self, update: &CounterUpdate, change: Adjustment) -> UpdateResult {
-        let usage = self.limiter().adjust(
-            update.rule_index,
-            update.key,
-            change,
-            self.set_request_limit(update),
-        );
+        let (limiter, now) = (self.limiter(), self.set_request_limit(update));
+        let usage = limiter.adjust(update.rule_index, update.key, change, now);
         let windows = usage.windows.iter().zip(usage.used.iter().copied()).enumerate();
         let fullest = windows.max_by_key(|(_, (state, used))| i128::from(*used) - i128::from(state.limit));
         let (outcome, count) = match fullest {
@@ -276,11 +264,7 @@ impl Evaluator {
 
 impl CounterUpdate {
     fn charge(&self, hits: Hits) -> Charge {
-        let Self {
-            rule_index: rule,
-            key,
-            ..
-        } = *self;
+        let (rule, key) = (self.rule_index, self.key);
         Charge { rule, key, hits }
     }
 }

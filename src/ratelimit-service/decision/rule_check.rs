@@ -102,9 +102,8 @@ impl Evaluator {
     ) -> Result<ServiceDecision, RequestError> {
         let config = self.config();
         let key = client.key.clone().and_then(|key| String::from_utf8(key).ok());
-        let key = key
-            .filter(|_| (1..=NAME_BYTES_MAX).contains(&name.len()))
-            .ok_or(RequestError::InvalidNameOrKey)?;
+        let key = key.filter(|_| (1..=NAME_BYTES_MAX).contains(&name.len()));
+        let key = key.ok_or(RequestError::InvalidNameOrKey)?;
         let (limit, period, rule_index) = parse_limit(&config, limit)?;
         let tiers = config.rule_matcher.unconditional();
         if let Err(result) = self.select_tier(&config, name, tiers, client.attributes()?, Ok(())) {
@@ -177,9 +176,8 @@ impl Evaluator {
                     DenyReason::MissingKey => DenialReason::Unidentified,
                 };
                 let rule = tier.and_then(|tier| config.rules.get(tier.rule_index));
-                config
-                    .counters
-                    .record_rejected(rule.map_or(RuleCounters::ALL_RULES, |rule| &rule.name), reason);
+                let rule_name = rule.map_or(RuleCounters::ALL_RULES, |rule| &rule.name);
+                config.counters.record_rejected(rule_name, reason);
                 (result.is_denied, result.is_forbidden, result.denial_reason) = (true, true, reason.label());
             }
         }
@@ -198,9 +196,8 @@ fn has_queue(rule: &Rule) -> bool {
 
 /// Parses the limit in `text`. Returns its hits, its period, and the index of the internal rule for that period.
 fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize), RequestError> {
-    let limit = (text.len() <= NAME_BYTES_MAX)
-        .then(|| text.parse::<WindowLimit>().ok())
-        .flatten();
+    let limit = (text.len() <= NAME_BYTES_MAX).then(|| text.parse::<WindowLimit>().ok());
+    let limit = limit.flatten();
     let limit = limit.filter(|limit| limit.is_window() && limit.limit.hits() < PLACEHOLDER_LIMIT);
     let found =
         limit.and_then(|it| Some((it.limit.hits(), it.period, config.request_limit_rule(it.period)?)));

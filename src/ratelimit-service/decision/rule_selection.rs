@@ -152,9 +152,8 @@ impl RuleMatcher {
         let lists = |tier: &Tier| {
             // A tier that the caller names applies regardless of its own selectors.
             let tier_for = (tiers.len() > 1).then_some((&tier.tier_selectors, false));
-            let only = [(&tier.rule_selectors, tier.parent_rule == named.parent_rule)]
-                .into_iter()
-                .chain(tier_for);
+            let only = [(&tier.rule_selectors, tier.parent_rule == named.parent_rule)];
+            let only = only.into_iter().chain(tier_for);
             let only = only.filter(|(list, _)| list.networks.is_some() || !list.values.is_empty());
             RuleMatch::evaluate(
                 only,
@@ -170,17 +169,17 @@ impl RuleMatcher {
             }
             match lists(tier) {
                 RuleMatch::Applies if tier.key_settings != named.key_settings => {
-                    attrs
-                        .unevaluated_list
-                        .set(Some(("one_of", "the key of the other rule")));
+                    let unevaluated = ("one_of", "the key of the other rule");
+                    attrs.unevaluated_list.set(Some(unevaluated));
                     RuleMatch::NotSelected
                 }
                 found => found,
             }
         };
         let mut selected = None;
+        let global = lists(&self.global_lists);
         select(
-            lists(&self.global_lists),
+            global,
             tiers,
             matches,
             |_| key,
@@ -205,9 +204,8 @@ impl RuleMatcher {
                 }
                 Attribute::Header(name) => {
                     let header = attrs.header.filter(|(known, _)| *known == name);
-                    header
-                        .map(|(_, value)| values.contains(value))
-                        .ok_or("a request header")
+                    let is_listed = header.map(|(_, value)| values.contains(value));
+                    is_listed.ok_or("a request header")
                 }
                 Attribute::Path => attrs.path.map(has).ok_or("the path"),
                 Attribute::Other(name) => Err(*name),

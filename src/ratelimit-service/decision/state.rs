@@ -49,9 +49,8 @@ impl ActiveConfig {
             Some(standalone) => standalone.tree.load_full(),
             None => Some(Arc::new(Tree::from_config(&config.ratelimit.domains))),
         };
-        let hidden = rules
-            .iter()
-            .filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
+        let hidden = rules.iter();
+        let hidden = hidden.filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
         let request_rules =
             hidden.filter_map(|(rule_index, rule)| Some((rule.windows.first()?.period, rule_index)));
         Self {
@@ -82,11 +81,8 @@ impl ActiveConfig {
 
     /// Returns the index of the internal rule that counts request-supplied limits per `period`.
     pub(crate) fn request_limit_rule(&self, period: Period) -> Option<usize> {
-        let found = self
-            .request_limit_rules
-            .iter()
-            .find(|(known, _)| *known == period);
-        found.map(|(_, rule_index)| *rule_index)
+        let mut rules = self.request_limit_rules.iter();
+        rules.find_map(|(known, rule_index)| (*known == period).then_some(*rule_index))
     }
 }
 
@@ -110,9 +106,8 @@ impl Evaluator {
         config: &Config,
         standalone: Option<StandaloneInputs>,
     ) -> Self {
-        let metrics = standalone
-            .as_ref()
-            .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics));
+        let inputs = standalone.as_ref();
+        let metrics = inputs.map_or_else(Arc::default, |inputs| Arc::clone(&inputs.metrics));
 
         let decider = Decider::new(config, limiter, on_due, Arc::clone(metrics.decisions()));
         let evaluator = Self {

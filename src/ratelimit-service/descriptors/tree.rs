@@ -197,9 +197,8 @@ impl Tree {
 
     /// Returns the descriptor whose limit applies to `entries`.
     pub(crate) fn find(&self, domain: NodeId, entries: &[Entry]) -> Option<(NodeId, &LimitPolicy)> {
-        let id = entries
-            .iter()
-            .try_fold(domain, |parent, entry| self.child(parent, entry))?;
+        let mut entries = entries.iter();
+        let id = entries.try_fold(domain, |parent, entry| self.child(parent, entry))?;
         Some((id, self.nodes[id.0].descriptor.policy.as_ref()?))
     }
 
@@ -211,9 +210,8 @@ impl Tree {
             patterns.find_map(|(wildcard, id)| wildcard.matches(key, value).then_some(*id))
         };
         let exact = values.and_then(|values| values.exact.get(value).copied());
-        exact
-            .or_else(by_pattern)
-            .or(values.and_then(|values| values.any_value))
+        let found = exact.or_else(by_pattern);
+        found.or(values.and_then(|values| values.any_value))
     }
 
     /// Returns the domain and the descriptors down to `id`.

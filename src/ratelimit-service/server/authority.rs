@@ -100,9 +100,8 @@ impl FrameFilter {
         let frame = self.input.get(..end)?;
         let padding = frame.get(FRAME_HEAD_BYTES).filter(|_| flags & PADDED_FLAG != 0);
         let padding = padding.map(|bytes| usize::from(*bytes));
-        let start = FRAME_HEAD_BYTES
-            + usize::from(padding.is_some())
-            + if flags & PRIORITY_FLAG != 0 { 5 } else { 0 };
+        let priority_bytes = if flags & PRIORITY_FLAG != 0 { 5 } else { 0 };
+        let start = FRAME_HEAD_BYTES + usize::from(padding.is_some()) + priority_bytes;
         let mut block = HeaderBlock {
             bytes: &frame[..end.saturating_sub(padding.unwrap_or(0))],
             offset: start,
@@ -189,9 +188,8 @@ impl<'a> HeaderBlock<'a> {
 }
 
 fn count_symbols(huffman: &[u8]) -> usize {
-    let bits = huffman
-        .iter()
-        .flat_map(|byte| (0..8).rev().map(move |shift| u32::from(byte >> shift & 1)));
+    let bytes = huffman.iter();
+    let bits = bytes.flat_map(|byte| (0..8).rev().map(move |shift| u32::from(byte >> shift & 1)));
     // `rank` is the position of the bits so far among the prefixes of their length that are not shorter codes.
     let (mut symbols, mut length, mut rank) = (0, 0, 0);
     for bit in bits {

@@ -79,9 +79,8 @@ impl ServerTls {
 
     pub(crate) async fn accept(&self, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
         let acceptor = TlsAcceptor::from(Arc::clone(&self.loaded.load().server));
-        Ok(Box::new(
-            tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??,
-        ))
+        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
+        Ok(Box::new(stream))
     }
 }
 
@@ -154,10 +153,8 @@ pub(crate) fn client_config(files: &ClientTlsFiles) -> io::Result<Arc<ClientConf
 
 fn client(verifier: ServerVerifier, identity: Option<&TlsIdentity>) -> io::Result<Arc<ClientConfig>> {
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-    let builder = builder
-        .map_err(io::Error::other)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
+    let builder = builder.map_err(io::Error::other)?.dangerous();
+    let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match identity {
         Some(identity) => builder.with_client_cert_resolver(identity.resolver()?),
         None => builder.with_no_client_auth(),

@@ -74,9 +74,8 @@ impl Handlers {
             "/healthcheck" if self.is_healthy() => text(StatusCode::OK, "OK"),
             "/healthcheck" => text(StatusCode::INTERNAL_SERVER_ERROR, ""),
             "/json" => self.json(request).await.unwrap_or_else(|problem| {
-                self.evaluator
-                    .metrics
-                    .record_call(Api::Envoy, CallOutcome::Malformed);
+                let metrics = &self.evaluator.metrics;
+                metrics.record_call(Api::Envoy, CallOutcome::Malformed);
                 text(StatusCode::BAD_REQUEST, format!("Bad Request: {problem}\n"))
             }),
             _ => not_found("/healthcheck or /json"),
@@ -125,9 +124,8 @@ impl Handlers {
         let log = RequestLog::new(request.headers());
         let body = Limited::new(request.into_body(), JSON_BYTES_MAX).collect();
         let Ok(Ok(body)) = tokio::time::timeout(REQUEST_TIMEOUT, body).await else {
-            return Err(format!(
-                "the body is incomplete or exceeds {JSON_BYTES_MAX} bytes"
-            ));
+            let problem = format!("the body is incomplete or exceeds {JSON_BYTES_MAX} bytes");
+            return Err(problem);
         };
         let call = json::decode(&body.to_bytes())?;
         let reply = self.evaluator.should_rate_limit(&call, &log).await;

@@ -168,9 +168,7 @@ impl EnvReader {
             health_requires_domain: self.flag("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
             response_options: self.response_options(),
             near_limit_ratio: self
-                .parse("NEAR_LIMIT_RATIO", "a number such as `0.8`", |text| {
-                    text.parse().ok()
-                })
+                .parse("NEAR_LIMIT_RATIO", "a number such as `0.8`", |it| it.parse().ok())
                 .unwrap_or(0.8),
             statsd,
             prometheus: self.prometheus().filter(|_| has_stats),
@@ -250,34 +248,29 @@ impl EnvReader {
         let (server, socket) = target.unwrap_or_else(|| (HostPort::new("localhost", 18_000), None));
         let metadata = self.text("CONFIG_GRPC_XDS_NODE_METADATA", "");
         let metadata = metadata.split(',').filter_map(|pair| pair.split_once('='));
-        let headers = self.parse(
-            "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS",
-            "NAME:VALUE,NAME:VALUE",
-            |text| {
-                let header = |(name, value): (String, String)| {
-                    let name = HeaderName::try_from(name).ok()?;
-                    Some((name, HeaderValue::try_from(value).ok()?))
-                };
-                parse_pairs(text)?.into_iter().map(header).collect()
-            },
-        );
-        let tls = self
-            .flag("CONFIG_GRPC_XDS_SERVER_USE_TLS", false)
-            .then(|| ClientTlsFiles {
-                identity: self.key_pair(
-                    "CONFIG_GRPC_XDS_CLIENT_TLS_CERT",
-                    "CONFIG_GRPC_XDS_CLIENT_TLS_KEY",
-                ),
-                ca: self.path("CONFIG_GRPC_XDS_SERVER_TLS_CACERT"),
-                server_name: self.get("CONFIG_GRPC_XDS_SERVER_TLS_SAN"),
-            });
+        let header = |(name, value): (String, String)| {
+            let name = HeaderName::try_from(name).ok()?;
+            Some((name, HeaderValue::try_from(value).ok()?))
+        };
+        let variable = "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS";
+        let headers = self.parse(variable, "NAME:VALUE,NAME:VALUE", |text| {
+            parse_pairs(text)?.into_iter().map(header).collect()
+        });
+        let uses_tls = self.flag("CONFIG_GRPC_XDS_SERVER_USE_TLS", false);
+        let tls = uses_tls.then(|| ClientTlsFiles {
+            identity: self.key_pair(
+                "CONFIG_GRPC_XDS_CLIENT_TLS_CERT",
+                "CONFIG_GRPC_XDS_CLIENT_TLS_KEY",
+            ),
+            ca: self.path("CONFIG_GRPC_XDS_SERVER_TLS_CACERT"),
+            server_name: self.get("CONFIG_GRPC_XDS_SERVER_TLS_SAN"),
+        });
+        let metadata = metadata.map(|(key, value)| (key.to_owned(), value.to_owned()));
         XdsSettings {
             server,
             socket,
             node_id: self.text("CONFIG_GRPC_XDS_NODE_ID", "default"),
-            node_metadata: metadata
-                .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                .collect(),
+            node_metadata: metadata.collect(),
             headers: headers.unwrap_or_default(),
             tls,
         }
@@ -338,9 +331,8 @@ impl EnvReader {
 
     /// Reads a duration variable. Zero means unlimited, as in gRPC's keepalive parameters.
     fn duration(&mut self, name: &'static str, default_seconds: u64) -> Duration {
-        match self.parse(name, "a duration such as `30s`", |text| {
-            humantime::parse_duration(text).ok()
-        }) {
+        let parse = |text: &str| humantime::parse_duration(text).ok();
+        match self.parse(name, "a duration such as `30s`", parse) {
             None => Duration::from_secs(default_seconds),
             Some(Duration::ZERO) => DURATION_MAX,
             Some(duration) => duration.min(DURATION_MAX),
@@ -383,9 +375,8 @@ fn grpc_target(text: &str) -> Option<(HostPort, Option<PathBuf>)> {
     if let Some(path) = path.or_else(|| text.strip_prefix("unix:")) {
         return Some((HostPort::new("localhost", DEFAULT_PORT), Some(path.into())));
     }
-    let address = text
-        .strip_prefix("dns:///")
-        .or_else(|| text.strip_prefix("passthrough:///"));
+    let address = text.strip_prefix("dns:///");
+    let address = address.or_else(|| text.strip_prefix("passthrough:///"));
     match address.unwrap_or(text) {
         host if !host.contains([':', '/']) => Some((HostPort::new(host, DEFAULT_PORT), None)),
         address => Some((address.parse().ok()?, None)),

@@ -47,14 +47,11 @@ struct Series {
 impl MetricMapper {
     /// Returns the default mapping of envoyproxy/ratelimit (src/stats/prom/default_mapper.yaml).
     pub(crate) fn envoy_default(in_milliseconds: bool) -> Self {
+        let label = |(name, group): (&&str, i32)| ((*name).to_owned(), format!("${group}"));
         let mapping = |pattern: &str, name: &str, labels: &[&str]| Mapping {
             r#match: pattern.to_owned(),
             name: format!("ratelimit_service_{name}"),
-            labels: labels
-                .iter()
-                .zip(1..)
-                .map(|(label, group)| ((*label).to_owned(), format!("${group}")))
-                .collect(),
+            labels: labels.iter().zip(1..).map(label).collect(),
             ..Mapping::default()
         };
         let errors = "ratelimit.service.call.should_rate_limit.*";
@@ -68,10 +65,8 @@ impl MetricMapper {
                 ..method_mapping("response_time", "response_time_seconds")
             },
         ];
-        for stat in LIMIT_STAT_NAMES
-            .into_iter()
-            .filter(|stat| *stat != "domain_not_found")
-        {
+        let stats = LIMIT_STAT_NAMES.into_iter();
+        for stat in stats.filter(|stat| *stat != "domain_not_found") {
             let name = format!("rate_limit_{stat}");
             let flat = format!("ratelimit.service.rate_limit.*.*.{stat}");
             mappings.push(mapping(&flat, &name, &["domain", "key1"]));

@@ -48,11 +48,9 @@ pub(crate) async fn watch(service: &Standalone, files: &FileSettings, updates: m
         let current = run_blocking(move || DirSnapshot::take(&settings)).await;
         let is_changed = loaded.as_ref() != Some(&current);
         let is_stable = loaded.is_none() || previous.as_ref() == Some(&current);
-        let is_unwatched = files.watch_root
-            && service.tree.load().is_some()
-            && loaded
-                .as_ref()
-                .is_some_and(|loaded| loaded.root == current.root && loaded.files.is_ok());
+        let has_same_root = |loaded: &DirSnapshot| loaded.root == current.root && loaded.files.is_ok();
+        let is_unwatched =
+            files.watch_root && service.tree.load().is_some() && loaded.as_ref().is_some_and(has_same_root);
         let is_ignored = is_changed && is_stable && is_unwatched;
         let directory = is_ignored.then(|| files.directory.display().to_string());
         service.problems.set(Problem::ChangeIgnored, directory);
@@ -105,9 +103,8 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
                 pending.extend(list(&path, settings.ignore_dotfiles)?);
             } else if is_new && metadata.is_file() {
                 let mut content = Vec::new();
-                bytes += fs::File::open(&path)?
-                    .take(BYTES_MAX as u64 + 1)
-                    .read_to_end(&mut content)?;
+                let file = fs::File::open(&path)?;
+                bytes += file.take(BYTES_MAX as u64 + 1).read_to_end(&mut content)?;
                 contents.texts.insert(path.clone(), decode(content)?);
             }
             if bytes > BYTES_MAX || seen.len() + pending.len() > DIR_ENTRIES_MAX {

@@ -94,9 +94,8 @@ impl Loader {
         let (mut descriptor, limit) = (raw.descriptor, raw.limit);
         self.descriptor_count += 1;
         if self.descriptor_count > DESCRIPTORS_MAX || depth > ENTRIES_MAX {
-            return Err(format!(
-                "more than {DESCRIPTORS_MAX} descriptors or {ENTRIES_MAX} levels"
-            ));
+            let problem = format!("more than {DESCRIPTORS_MAX} descriptors or {ENTRIES_MAX} levels");
+            return Err(problem);
         }
         if descriptor.key.is_empty() {
             return Err("a descriptor has no `key`".to_owned());

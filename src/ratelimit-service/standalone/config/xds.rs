@@ -180,19 +180,16 @@ async fn subscribe(
         let socket = Connector::new(&[]).connect_tunneled(host, port).await?;
         grpc_client::connect(socket, &xds.server, tls).await
     };
-    let mut client = tokio::time::timeout(CONNECT_TIMEOUT, connecting)
-        .await??
-        .max_decoding_message_size(RESPONSE_BYTES_MAX);
+    let client = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await??;
+    let mut client = client.max_decoding_message_size(RESPONSE_BYTES_MAX);
 
     let mut request = first_request(xds);
     let (requests, stream) = mpsc::channel(1);
     requests.send(Bytes::from(request.encode_to_vec())).await?;
     let mut call = tonic::Request::new(ReceiverStream::new(stream));
     *call.metadata_mut() = MetadataMap::from_headers(xds.headers.clone());
-    let mut responses = client
-        .streaming(call, PathAndQuery::from_static(METHOD), BytesCodec)
-        .await?
-        .into_inner();
+    let path = PathAndQuery::from_static(METHOD);
+    let mut responses = client.streaming(call, path, BytesCodec).await?.into_inner();
 
     let mut rejected = None;
     while let Some(message) = responses.message().await? {
@@ -261,10 +258,9 @@ fn resource_error(problem: String) -> ConfigError {
 
 fn decode_descriptor(bytes: Bytes) -> Result<RawDescriptor<Bytes>, String> {
     let raw = RateLimitDescriptor::decode(bytes).map_err(|error| error.to_string())?;
+    let unit_name = |number| Unit::from_number(number).map_or("UNKNOWN", Unit::name);
     let limit = raw.rate_limit.map(|limit| RawLimit {
-        unit: Unit::from_number(limit.unit)
-            .map_or("UNKNOWN", Unit::name)
-            .to_owned(),
+        unit: unit_name(limit.unit).to_owned(),
         requests_per_unit: limit.requests_per_unit,
         unlimited: limit.unlimited,
         policy: LimitPolicy {

@@ -122,9 +122,8 @@ impl Section {
             ("name", self.name.is_some()),
             ("replaces", self.replaces.is_some()),
         ];
-        let misplaced = keys
-            .iter()
-            .filter(|(key, is_set)| *is_set && !valid.contains(key));
+        let keys = keys.iter();
+        let misplaced = keys.filter(|(key, is_set)| *is_set && !valid.contains(key));
         let warnings = misplaced.map(|(key, _)| format!("`{key}` has no effect {location}"));
         warnings.collect()
     }
