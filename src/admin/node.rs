@@ -95,18 +95,16 @@ pub trait Node: Send + Sync + 'static {
         _change: LimitsChange,
         _until: UnixMillis,
     ) -> Result<RuleView, AdminError> {
-        Err(AdminError::Unavailable(
-            "temporary limit changes are not supported".to_owned(),
-        ))
+        let problem = "temporary limit changes are not supported";
+        Err(AdminError::Unavailable(problem.to_owned()))
     }
     /// Returns the limits that a rule would have after the given change, without applying it.
     ///
     /// # Errors
     /// The change would be rejected.
     fn windows_after(&self, _rule: &str, _change: LimitsChange) -> Result<Vec<WindowLimit>, AdminError> {
-        Err(AdminError::Unavailable(
-            "previews of limit changes are not supported".to_owned(),
-        ))
+        let problem = "previews of limit changes are not supported";
+        Err(AdminError::Unavailable(problem.to_owned()))
     }
     /// Resets the counters of a client under a rule, on all nodes.
     ///

@@ -125,9 +125,8 @@ fn with_readiness(node: &NodeView, ready: Option<bool>, inputs: &StatusInputs) -
 }
 
 fn mode_if_overridden(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<SyncMode> {
-    inputs
-        .mode_configured
-        .filter(|configured| mode.is_some_and(|mode| mode != *configured))
+    let configured = inputs.mode_configured;
+    configured.filter(|configured| mode.is_some_and(|mode| mode != *configured))
 }
 
 fn unready_finding(node: &NodeStatusView) -> Option<Finding> {
@@ -151,9 +150,8 @@ fn node_findings(live: &[&NodeStatusView], problems: &BTreeMap<Incarnation, Vec<
             affected.entry(problem).or_default().push(node.node_id.clone());
         }
     }
-    let findings = affected
-        .into_iter()
-        .map(|(problem, nodes)| problem.finding(&join_names(nodes.into_iter())));
+    let findings = affected.into_iter();
+    let findings = findings.map(|(problem, nodes)| problem.finding(&join_names(nodes.into_iter())));
     findings.collect()
 }
 
@@ -164,9 +162,8 @@ fn mixed_versions(live: &[&NodeStatusView]) -> Option<Finding> {
             versions.entry(version).or_default().push(node.node_id.clone());
         }
     }
-    let groups = versions
-        .into_iter()
-        .map(|(version, nodes)| format!("{version} on {}", join_names(nodes.into_iter())));
+    let groups = versions.into_iter();
+    let groups = groups.map(|(version, nodes)| format!("{version} on {}", join_names(nodes.into_iter())));
     let groups: Vec<_> = groups.collect();
     (groups.len() > 1).then(|| {
         let problem = format!("nodes run different versions: {}", groups.join(", "));
@@ -177,14 +174,12 @@ fn mixed_versions(live: &[&NodeStatusView]) -> Option<Finding> {
 
 fn overridden_mode(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<Finding> {
     let (mode, configured) = mode.zip(mode_if_overridden(mode, inputs))?;
-    Some(Finding::new(
-        Urgency::Soon,
-        "mode-overridden",
-        format!(
-            "the sync mode was set to {mode} at runtime with `weir mode`; the configured mode is {configured}"
-        ),
-        format!("revert with `weir mode {configured}`, or set `sync.mode: {mode}` in the configuration"),
-    ))
+    let problem = format!(
+        "the sync mode was set to {mode} at runtime with `weir mode`; the configured mode is {configured}"
+    );
+    let remedy =
+        format!("revert with `weir mode {configured}`, or set `sync.mode: {mode}` in the configuration");
+    Some(Finding::new(Urgency::Soon, "mode-overridden", problem, remedy))
 }
 
 fn unhealthy_upstreams(metrics: &Metrics) -> impl Iterator<Item = Finding> {

@@ -171,9 +171,8 @@ impl Api {
             ClientChange::Unset => read_client_query(&call.query)?,
             _ => read_json(call.request.into_body(), example).await?,
         };
-        Ok(ok(
-            &apply(&*self.node, &call.rule, (change, request), caller).await?
-        ))
+        let applied = apply(&*self.node, &call.rule, (change, request), caller).await?;
+        Ok(ok(&applied))
     }
 
     pub(super) async fn overrides(&self, call: EndpointCall) -> ApiResult {
@@ -194,9 +193,8 @@ impl Api {
     }
 
     pub(super) async fn traffic(&self) -> ApiResult {
-        Ok(ok(
-            &traffic(require_client_admin(&*self.node)?, self.node.now()).await
-        ))
+        let admin = require_client_admin(&*self.node)?;
+        Ok(ok(&traffic(admin, self.node.now()).await))
     }
 
     pub(super) async fn bans(&self, call: EndpointCall) -> ApiResult {

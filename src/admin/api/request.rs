@@ -64,9 +64,8 @@ pub(super) fn read_client_query(query: &str) -> Result<OverrideRequest, AdminErr
             "client" => request.client = Some(value.into_owned()),
             "key" => request.key = Some(value.into_owned()),
             _ => {
-                return Err(AdminError::Invalid(format!(
-                    "unknown parameter `{name}`: expected `client` or `key`"
-                )));
+                let message = format!("unknown parameter `{name}`: expected `client` or `key`");
+                return Err(AdminError::Invalid(message));
             }
         }
     }

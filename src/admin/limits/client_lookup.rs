@@ -91,9 +91,8 @@ fn search_query(limiter: &Limiter, name: &str) -> SurveyQuery {
     };
     let address = name.parse::<IpAddr>().ok();
     let network = address.map(|it| IpPrefixes::default().identity(it).to_string());
-    let spellings = [name.to_owned(), format!("consumer {name}")]
-        .into_iter()
-        .chain(network);
+    let spellings = [name.to_owned(), format!("consumer {name}")];
+    let spellings = spellings.into_iter().chain(network);
     let is_needed = limiter.rules().iter().any(|(_, rule)| has_parts(rule));
     let terms = spellings.filter(|_| is_needed).map(|it| search_term(&it));
     SurveyQuery {
@@ -142,12 +141,8 @@ async fn add_peer_loads(node: &dyn Node, survey: &mut Survey, candidate_keys: &[
         let family = rule.and_then(|rule| families.get(&*rule.name));
         let members = family.iter().flat_map(|it| &it.members);
         for (index, _) in members.filter(|(_, rule)| !rule.has_only_windows()) {
-            keys.extend(
-                it.derived
-                    .iter()
-                    .chain(&it.matched_or_shared)
-                    .map(|key| (*index, *key)),
-            );
+            let candidates = it.derived.iter().chain(&it.matched_or_shared);
+            keys.extend(candidates.map(|key| (*index, *key)));
         }
     }
     if !keys.is_empty() {
@@ -229,9 +224,8 @@ fn select_keys(
                     selected.push((status, index, key));
                 }
             }
-            report
-                .overrides
-                .extend(limits.map(|it| client_overrides::view(limiter, family.rule, &it)));
+            let view = limits.map(|it| client_overrides::view(limiter, family.rule, &it));
+            report.overrides.extend(view);
         }
     }
     selected.sort_unstable();
@@ -240,9 +234,8 @@ fn select_keys(
     keys.sort_by_key(|(index, _)| *index);
     for &(index, key) in &keys {
         let Some(rule) = rules.get(index) else { continue };
-        report
-            .notes
-            .extend(cost_note(limiter, admin, (index, rule), key, now));
+        let note = cost_note(limiter, admin, (index, rule), key, now);
+        report.notes.extend(note);
     }
     keys
 }
@@ -278,9 +271,8 @@ fn cost_note(
     key: KeyHash,
     now: UnixMillis,
 ) -> Option<String> {
-    let states = limit_states(limiter, index, key, rule.hits, now)
-        .into_iter()
-        .filter(|state| !state.is_concurrency());
+    let states = limit_states(limiter, index, key, rule.hits, now).into_iter();
+    let states = states.filter(|state| !state.is_concurrency());
     let least = states.map(|state| state.remaining).min();
     let remaining = least.filter(|remaining| *remaining > 0 && !rule.options.shadow)?;
     let routes = admin.route_costs(rule).into_iter();
@@ -293,9 +285,8 @@ fn cost_note(
         true => Money(hits).to_string(),
         false => hits.to_string(),
     };
-    let denied: Vec<_> = denied
-        .map(|(what, cost)| format!("{what} (cost {})", in_unit(cost)))
-        .collect();
+    let denied = denied.map(|(what, cost)| format!("{what} (cost {})", in_unit(cost)));
+    let denied: Vec<_> = denied.collect();
     let (name, remaining, list) = (&rule.name, in_unit(remaining), denied.join(", "));
     (!denied.is_empty()).then(|| format!("Rule \"{name}\" has {remaining} left, and denies {list}."))
 }

@@ -100,9 +100,8 @@ pub(crate) async fn apply(
     };
     let (replies, saved) = tokio::join!(admin.query_peers(question), admin.save_overrides());
     saved?;
-    let unconfirmed = replies
-        .into_iter()
-        .filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_override_rejected));
+    let replies = replies.into_iter();
+    let unconfirmed = replies.filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_override_rejected));
     let show = |record: &Override| OverrideView {
         name: display_name.clone(),
         ..view(limiter, rule, record)
@@ -195,18 +194,16 @@ fn read_limits(
         };
     }
     if request.windows.is_empty() {
-        return Err(AdminError::Invalid(
-            "`windows` needs at least one limit, such as `5/minute`".to_owned(),
-        ));
+        let problem = "`windows` needs at least one limit, such as `5/minute`";
+        return Err(AdminError::Invalid(problem.to_owned()));
     }
     if rule.mode_in(limiter.mode()) == SyncMode::Bounded {
         return Err(AdminError::Conflict(format!(
             "rule `{name}` is in bounded mode, which allocates tokens by one limit for all clients: add a tier for this client"
         )));
     }
-    let tiers = family
-        .tracked_tier(limiter, key, now)
-        .map_or_else(|| family.members.clone(), |tier| vec![tier]);
+    let tracked = family.tracked_tier(limiter, key, now);
+    let tiers = tracked.map_or_else(|| family.members.clone(), |tier| vec![tier]);
     let mut limits: Vec<WindowLimit> = Vec::new();
     for text in &request.windows {
         let limit: WindowLimit = Money::to_hits(text, counts_money)
@@ -226,11 +223,9 @@ fn read_limits(
             let known = known.collect::<Vec<_>>().join(", ");
             format!("it must replace a limit of the same kind and period, and rule `{name}` has {known}")
         } else if limit.cost_max().is_some_and(|max| max < rule.hits.get().into()) {
+            let amount = Money(rule.hits.get().into());
             let cost = match counts_money {
-                true => format!(
-                    "{} (put amounts with `$` in single quotes)",
-                    Money(rule.hits.get().into())
-                ),
+                true => format!("{amount} (put amounts with `$` in single quotes)"),
                 false => rule.hits.get().to_string(),
             };
             format!("a request costs {cost}; to deny all, use `weir limits ban`")
@@ -286,9 +281,8 @@ pub(crate) fn list(
 ) -> (OverridesView, Vec<(usize, KeyHash)>) {
     let (rules, mut all) = (limiter.rules(), Vec::new());
     let owners = rules.iter().filter(|(_, rule)| rule.overrides.is_none());
-    let owners: HashMap<_, _> = owners
-        .map(|(index, rule)| (family_id(rule), (index, rule)))
-        .collect();
+    let owners = owners.map(|(index, rule)| (family_id(rule), (index, rule)));
+    let owners: HashMap<_, _> = owners.collect();
     limiter.clients().for_each(OverrideKind::Limits, now, |record| {
         let owner = owners.get(&record.client.family());
         all.extend(owner.map(|owner| (*owner, record.clone())));
@@ -296,9 +290,9 @@ pub(crate) fn list(
     let total = all.len() as u64;
     all.sort_by_key(|(_, record)| Reverse(record.since()));
     all.truncate(max_rows);
-    let entries = all
-        .iter()
-        .map(|((index, rule), record)| (view(limiter, rule, record), (*index, record.client.key())));
+    let all = all.iter();
+    let entries =
+        all.map(|((index, rule), record)| (view(limiter, rule, record), (*index, record.client.key())));
     let (overrides, keys) = entries.unzip();
     (OverridesView { total, overrides }, keys)
 }

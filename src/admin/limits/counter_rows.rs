@@ -158,6 +158,7 @@ pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
         };
         (count.replica.to_string(), view)
     };
+    let refunded = counters.refunded(&row.key);
     LimitView {
         rule: None,
         by: None,
@@ -170,9 +171,7 @@ pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
         limit: row.limit,
         own: local,
         peers,
-        total: local
-            .saturating_add(peers)
-            .saturating_sub(counters.refunded(&row.key)),
+        total: local.saturating_add(peers).saturating_sub(refunded),
         remaining: None,
         rights: row.bounded.then(|| row.rights()),
         replicas: counts.into_iter().map(replica).collect(),

@@ -41,17 +41,14 @@ impl Occupancy {
             };
             state.remaining = state.remaining.min(state.limit.saturating_sub(reported));
             let used = state.limit.saturating_sub(state.remaining);
+            let slots = load.local_slots.min(used);
             Self {
                 rule_index: index,
                 key,
                 state: Some(state),
                 limit: state.limit,
                 used,
-                used_locally: if state.is_concurrency() {
-                    load.local_slots.min(used)
-                } else {
-                    0
-                },
+                used_locally: if state.is_concurrency() { slots } else { 0 },
             }
         });
         let queue = rule.windows.iter().find(|limit| limit.kind() == LimitKind::Queue);
@@ -70,13 +67,9 @@ impl Occupancy {
     pub(crate) fn for_each(limiter: &Limiter, survey: &Survey, now: UnixMillis, mut visit: impl FnMut(Self)) {
         let rules = limiter.rules();
         for (&(index, key), load) in &survey.loads {
-            let Some(rule) = rules.get(index) else {
-                continue;
-            };
+            let Some(rule) = rules.get(index) else { continue };
             let all = Self::read(limiter, (index, rule), key, *load, now);
-            all.into_iter()
-                .filter(|usage| usage.used > 0)
-                .for_each(&mut visit);
+            all.into_iter().filter(|it| it.used > 0).for_each(&mut visit);
         }
     }
 

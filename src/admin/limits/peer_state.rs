@@ -56,10 +56,8 @@ impl Survey {
         let Some(admin) = node.client_admin() else { return };
         let replies = admin.query_peers(question).await;
         let rules = node.limiter().rules();
-        let indices: HashMap<_, _> = rules
-            .iter()
-            .map(|(index, rule)| (tier_id(rule).0, index))
-            .collect();
+        let indices = rules.iter().map(|(index, rule)| (tier_id(rule).0, index));
+        let indices: HashMap<_, _> = indices.collect();
         let mut loads = HashMap::<_, ClusterLoad>::new();
         (self.responders, self.unresponsive_peers) = (Vec::new(), Vec::new());
         for (replica, reply) in replies {
@@ -129,9 +127,8 @@ impl Survey {
     }
 
     fn denials_mut(&mut self, index: usize, key: KeyHash, window: Window) -> &mut Denials {
-        self.denials
-            .entry((index, key, normalize_window(window)))
-            .or_default()
+        let window = normalize_window(window);
+        self.denials.entry((index, key, window)).or_default()
     }
 
     /// Returns the name of `key` from this node, the configuration or a peer, once [`Survey::find_names`] has run.
@@ -169,9 +166,8 @@ pub(crate) async fn configured_names(
 /// Returns the query that requests the names and loads of `keys` from peers.
 pub(crate) fn keys_query(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> SurveyQuery {
     let rules = limiter.rules();
-    let keys = keys
-        .iter()
-        .filter_map(|(index, key)| Some((tier_id(rules.get(*index)?).0, key.0)));
+    let keys = keys.iter();
+    let keys = keys.filter_map(|(index, key)| Some((tier_id(rules.get(*index)?).0, key.0)));
     SurveyQuery {
         keys: keys.collect(),
         ..SurveyQuery::default()
@@ -181,10 +177,8 @@ pub(crate) fn keys_query(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> Survey
 /// Normalizes `window` so that it identifies a limit. For buckets and other non-window limits, the start encodes the kind and
 /// the end varies.
 fn normalize_window(window: Window) -> Window {
-    Window {
-        end: window.end.max(window.start),
-        ..window
-    }
+    let end = window.end.max(window.start);
+    Window { end, ..window }
 }
 
 /// Returns the numbers of admitted and denied requests of each node.

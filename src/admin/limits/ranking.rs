@@ -80,9 +80,8 @@ pub(crate) async fn most_used(
     });
     let (mut survey, live_keys, entries) = scanned.await;
     let answered = survey.responders.clone();
-    survey
-        .find_names(node, entries.iter().filter_map(|entry| entry.client).collect())
-        .await;
+    let clients = entries.iter().filter_map(|entry| entry.client).collect();
+    survey.find_names(node, clients).await;
     let rows = entries.iter().filter_map(|entry| Some(entry.row?.0)).collect();
     let mut counts = node.row_counts(rows).await.into_iter();
     let (limiter, mut limits) = (node.limiter(), Vec::new());
@@ -118,9 +117,8 @@ pub(crate) async fn most_used(
 
 /// Returns the names of the rules and tiers that count money.
 pub(crate) fn money_rules(node: &dyn Node) -> Vec<String> {
-    node.client_admin()
-        .map(|admin| admin.money_rules())
-        .unwrap_or_default()
+    let admin = node.client_admin();
+    admin.map(|admin| admin.money_rules()).unwrap_or_default()
 }
 
 /// Returns whether a full limit denies nothing, because a reload has exempted its client or moved it to another tier.
@@ -148,10 +146,8 @@ fn top_windows(
     let limit_of = |owner: &RowOwner<'_>, row: &RowView| {
         // A rate limit service request can state the limit of its row.
         let stated = row.limit.filter(|_| owner.rule.count_by == CountBy::Descriptor);
-        stated.or_else(|| {
-            let clients = limiter.clients();
-            clients.limit_at(owner.rule_index, owner.period, owner.key, now)
-        })
+        let clients = limiter.clients();
+        stated.or_else(|| clients.limit_at(owner.rule_index, owner.period, owner.key, now))
     };
     let denials_of = |owner: Option<RowOwner<'_>>, row: &RowView| {
         owner.map_or_else(Denials::default, |it| {
@@ -175,9 +171,8 @@ fn top_windows(
             0
         };
         let limit = owner.and_then(|owner| limit_of(&owner, &view));
-        let rank = order.rank(net_hits(counters, &view) + carried, limit, || {
-            denials_of(owner, &view).total
-        });
+        let used = net_hits(counters, &view) + carried;
+        let rank = order.rank(used, limit, || denials_of(owner, &view).total);
         top.push((Reverse(rank), row));
         if top.len() > max_rows {
             top.pop();
@@ -192,9 +187,7 @@ fn top_windows(
         if let Some(owner) = owner {
             let (index, rule, period, key) = (owner.rule_index, owner.rule, owner.period, owner.key);
             let states = limit_states(limiter, index, key, rule.hits, now);
-            let state = states
-                .iter()
-                .find(|state| state.is_window() && state.period == period)?;
+            let state = states.iter().find(|it| it.is_window() && it.period == period)?;
             (view.rule, view.by) = (Some(rule.name.clone()), Some(rule.count_by.to_string()));
             (view.key, view.period, view.resets) =
                 (key.to_string(), Some(period.to_string()), owner.reset_count);
@@ -225,9 +218,8 @@ fn top_occupancies(
         let Some(state) = usage.state else {
             return Denials::default();
         };
-        let family = rules
-            .get(usage.rule_index)
-            .and_then(|rule| families.get(parent_rule_name(rule)));
+        let rule = rules.get(usage.rule_index);
+        let family = rule.and_then(|rule| families.get(parent_rule_name(rule)));
         let members = family.iter().flat_map(|family| &family.members);
         let indices = members.filter(|(index, _)| state.is_ban() || *index == usage.rule_index);
         let all = indices.map(|(index, _)| survey.denials(*index, usage.key, state.window));

@@ -86,10 +86,8 @@ impl UsageQuery {
                 ("client", "") => return Err("`client` must not be empty".to_owned()),
                 ("client", client) => it.scope.client = Some(client.to_owned()),
                 ("limit", rows) => {
-                    let rows = rows
-                        .parse()
-                        .ok()
-                        .filter(|rows| (1..=PAGE_ROWS_MAX).contains(rows));
+                    let rows = rows.parse().ok();
+                    let rows = rows.filter(|rows| (1..=PAGE_ROWS_MAX).contains(rows));
                     it.page_rows =
                         rows.ok_or_else(|| format!("`limit` must be between 1 and {PAGE_ROWS_MAX}"))?;
                 }
@@ -135,11 +133,8 @@ impl ReportCache {
         scanner: &TableScanner,
         query: &str,
     ) -> Result<UsagePage, AdminError> {
-        let UsageQuery {
-            scope,
-            after_key: after,
-            page_rows: rows,
-        } = UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
+        let query = UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
+        let (scope, after, rows) = (query.scope, query.after_key, query.page_rows);
         let cached = lock(&self.0).iter().find(|scan| scan.scope == scope).cloned();
         let scan = match cached.filter(|_| after.is_some()) {
             Some(scan) => scan,
@@ -154,9 +149,8 @@ impl ReportCache {
         let (gaps, notes) = (&scan.completeness.gaps, &scan.completeness.warnings);
         let warnings: BTreeSet<_> = gaps.iter().map(|(_, gap)| gap).chain(notes).cloned().collect();
         let complete = gaps.is_empty();
-        let next = last
-            .filter(|_| !later.is_empty())
-            .map(|key| format!("{}.{key}", scan.scope.report_time.0));
+        let next = last.filter(|_| !later.is_empty());
+        let next = next.map(|key| format!("{}.{key}", scan.scope.report_time.0));
         let entries = entries.to_vec();
         let usage = format_rows(node, scan, entries).await;
         Ok(UsagePage {
@@ -218,14 +212,12 @@ fn validate_scope(
     let family = RuleFamily::find(rules, &scope.rule)?;
     let name = &family.rule.name;
     if *name != scope.rule {
-        return Err(AdminError::Invalid(format!(
-            "a report covers all tiers: use the rule `{name}`"
-        )));
+        let problem = format!("a report covers all tiers: use the rule `{name}`");
+        return Err(AdminError::Invalid(problem));
     }
     if !limiter.clients().rule_properties(family.rule).reports_usage {
-        return Err(AdminError::Conflict(format!(
-            "rule `{name}` keeps no usage reports: set `report: true` on it"
-        )));
+        let problem = format!("rule `{name}` keeps no usage reports: set `report: true` on it");
+        return Err(AdminError::Conflict(problem));
     }
     let mut periods = report_periods(limiter, &family);
     periods.retain(|period| scope.includes(*period));
@@ -250,10 +242,8 @@ async fn scan(node: &Arc<dyn Node>, scanner: &TableScanner, scope: ReportScope) 
     let window = move |period| task_scope.includes(period).then(|| task_scope.window(period));
     let entries = usage_rows::read(node, scanner, rule, scope.report_time, window, only).await;
     if periods.is_empty() && entries.is_empty() {
-        return Err(AdminError::Invalid(format!(
-            "rule `{}` has no window of this period",
-            scope.rule
-        )));
+        let problem = format!("rule `{}` has no window of this period", scope.rule);
+        return Err(AdminError::Invalid(problem));
     }
     periods.extend(entries.iter().map(|it| it.period));
     for period in periods.into_iter().filter(|it| !configured.contains(it)) {
@@ -351,9 +341,8 @@ async fn format_rows(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<UsageEn
         let (clients, gaps) = (node.limiter().clients(), &scan.completeness.gaps);
         let row = |entry: &UsageEntry| {
             let (rule, window) = (scan.rules.get(rule_index)?, scan.scope.window(entry.period));
-            let name = clients
-                .replicated_name(entry.key)
-                .or_else(|| survey.name(node.limiter(), entry.key));
+            let name = clients.replicated_name(entry.key);
+            let name = name.or_else(|| survey.name(node.limiter(), entry.key));
             let name = name.filter(|_| has_names);
             let suffix = entry.tier.strip_prefix(&scan.scope.rule);
             let tier = suffix.and_then(|rest| rest.strip_prefix('/'));

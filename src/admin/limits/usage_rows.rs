@@ -59,14 +59,7 @@ pub(crate) async fn read(
         let mut source_rows = RuleFamily::find(&rules, &rule)
             .map_or_else(|_| Vec::new(), |it| source_rows(limiter, &rules, &it, window));
         source_rows.retain(|part| is_wanted(limiter, part.meter_key.key));
-        source_rows.sort_unstable_by_key(|part| {
-            (
-                part.meter_key.key,
-                part.period,
-                part.meter_key.rule,
-                !part.is_meter,
-            )
-        });
+        source_rows.sort_unstable_by_key(|it| (it.meter_key.key, it.period, it.meter_key.rule, !it.is_meter));
         (source_rows, rules, rule)
     });
     let (mut source_rows, rules, rule) = scanned.await;
@@ -76,16 +69,14 @@ pub(crate) async fn read(
         let (some, later) = rest.split_at_mut(end);
         let mut counts = Vec::new();
         for source_rows in some.chunks(BATCH_ROWS_MAX) {
-            let mut found = node
-                .row_counts(source_rows.iter().map(|part| part.row).collect())
-                .await;
+            let rows = source_rows.iter().map(|part| part.row).collect();
+            let mut found = node.row_counts(rows).await;
             found.resize(source_rows.len(), Vec::new());
             counts.append(&mut found);
         }
         let mut counts = counts.into_iter();
-        for group in some
-            .chunk_by_mut(|one, next| (one.meter_key.key, one.period) == (next.meter_key.key, next.period))
-        {
+        let group_key = |row: &SourceRow| (row.meter_key.key, row.period);
+        for group in some.chunk_by_mut(|one, next| group_key(one) == group_key(next)) {
             deduplicate_hits(group, &mut counts);
         }
         rest = later;
@@ -164,9 +155,8 @@ fn deduplicate_hits(source_rows: &mut [SourceRow], counts: &mut impl Iterator<It
         let total = std::mem::take(&mut part.hits);
         let rest = total.saturating_sub(counts.iter().map(|count| count.admitted).sum());
         let rest = (!part.is_bounded || counts.is_empty()).then_some((None, rest));
-        let counts = counts
-            .into_iter()
-            .map(|count| (Some(count.replica), count.admitted));
+        let counts = counts.into_iter();
+        let counts = counts.map(|count| (Some(count.replica), count.admitted));
         for (replica, hits) in counts.chain(rest) {
             by_replica.entry(replica).or_default()[usize::from(part.is_meter)].push((at, hits));
         }
@@ -204,11 +194,10 @@ fn entries<'p>(
             (None, name.into())
         };
         let (index, tier) = tiers.entry(tier).or_insert_with(removed).clone();
+        let limit_time = last_millisecond(window).min(at);
         let limit = match (terms, index) {
             (Some(MeterInfo { limit, .. }), _) if window.end <= at || index.is_none() => Some(limit),
-            _ => {
-                index.and_then(|index| clients.limit_at(index, period, key, last_millisecond(window).min(at)))
-            }
+            _ => index.and_then(|index| clients.limit_at(index, period, key, limit_time)),
         };
         Some(UsageEntry {
             key,
