@@ -17,10 +17,8 @@ use crate::log;
 /// Release builds compile `trace` events out, and `EnvFilter` prints advice about Cargo features to standard
 /// error when a directive enables them.
 pub(super) fn filter(text: &str) -> Result<EnvFilter, ParseError> {
-    let directives = text
-        .split(',')
-        .map(str::trim)
-        .filter(|directive| !directive.is_empty());
+    let directives = text.split(',').map(str::trim);
+    let directives = directives.filter(|directive| !directive.is_empty());
     let directives: Vec<_> = directives.map(cap_at_debug).collect::<Result<_, _>>()?;
     EnvFilter::try_new(directives.join(","))
 }
@@ -137,12 +135,9 @@ fn coloured(line: &str) -> String {
 
 /// Starts logging to standard error, which leaves standard output for results.
 pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FlushGuard> {
-    let filter = log::filter(&config.filter).with_context(|| {
-        format!(
-            "invalid log filter `{}`: expected a value such as `info` or `weir=debug`",
-            config.filter
-        )
-    })?;
+    let text = &config.filter;
+    let invalid = || format!("invalid log filter `{text}`: expected a value such as `info` or `weir=debug`");
+    let filter = log::filter(text).with_context(invalid)?;
     let out = weir_telemetry::output::start_log().context("failed to start the log thread")?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)

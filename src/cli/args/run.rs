@@ -246,9 +246,7 @@ impl Args for RunArgs {
 
 impl Field {
     fn arg(&self) -> Arg {
-        let setting = arguments()
-            .iter()
-            .find(|argument| argument.flag == Some(self.flag));
+        let setting = arguments().iter().find(|it| it.flag == Some(self.flag));
         let arg = setting.map_or_else(|| non_setting_arg(self.flag), setting_arg);
         let heading = Some(self.heading).filter(|heading| !heading.is_empty());
         arg.id(self.name)
@@ -261,10 +259,7 @@ impl Field {
 /// Builds the clap argument for a configuration setting.
 fn setting_arg(argument: &'static Argument) -> Arg {
     let name = argument.flag.unwrap_or_default().trim_start_matches('-');
-    let arg = Arg::new(name)
-        .long(name)
-        .env(argument.variable.as_str())
-        .value_name(argument.value_name)
+    let arg = flag_arg(name, argument.variable.as_str(), argument.value_name)
         .help(argument.help.as_str())
         .hide_env_values(argument.is_secret);
     match argument.values {
@@ -280,51 +275,29 @@ fn setting_arg(argument: &'static Argument) -> Arg {
 /// Builds the clap argument for a flag that is not a setting: a file, or a part of the one rule that flags can define.
 fn non_setting_arg(flag: &str) -> Arg {
     match flag {
-        "--config" => Arg::new("config")
-            .long("config")
+        "--config" => flag_arg("config", "WEIR_CONFIG", "FILE")
             .short('c')
-            .env("WEIR_CONFIG")
-            .value_name("FILE")
             .help("Configuration file (YAML, at most 8 MiB)"),
-        "--kong" => Arg::new("kong")
-            .long("kong")
-            .env("WEIR_KONG")
-            .value_name("FILE")
-            .help(
-                "Run a Kong declarative configuration (`deck gateway dump`) directly, from a file or a \
+        "--kong" => flag_arg("kong", "WEIR_KONG", "FILE").help(
+            "Run a Kong declarative configuration (`deck gateway dump`) directly, from a file or a \
                  directory of files. --config can add other settings, and --sync-mode overrides the \
                  `policy` of its rate limits [default: none]",
-            ),
-        "--limit" => multi_valued(Arg::new("limits").long("limit").env("WEIR_LIMIT"))
-            .value_name("HITS/PERIOD")
-            .help(
-                "Rate limit, such as `5/minute`, `1000/hour` or `100/10s`. Repeat to enforce several \
+        ),
+        "--limit" => multi_valued(flag_arg("limit", "WEIR_LIMIT", "HITS/PERIOD")).help(
+            "Rate limit, such as `5/minute`, `1000/hour` or `100/10s`. Repeat to enforce several \
                  windows in one rule [default: none]",
-            ),
-        "--rate" => Arg::new("rate")
-            .long("rate")
-            .env("WEIR_RATE")
-            .value_name("HITS/PERIOD")
+        ),
+        "--rate" => flag_arg("rate", "WEIR_RATE", "HITS/PERIOD")
             .help("Refill rate of a token bucket, such as `10/second` [default: none]"),
-        "--burst" => Arg::new("burst")
-            .long("burst")
-            .env("WEIR_BURST")
-            .value_name("HITS")
+        "--burst" => flag_arg("burst", "WEIR_BURST", "HITS")
             .help("Size of the token bucket [default: the number in --rate]"),
-        "--concurrent" => Arg::new("concurrent")
-            .long("concurrent")
-            .env("WEIR_CONCURRENT")
-            .value_name("REQUESTS")
+        "--concurrent" => flag_arg("concurrent", "WEIR_CONCURRENT", "REQUESTS")
             .help("Most requests, streams and WebSockets in flight per key [default: none]"),
-        "--limit-by" => Arg::new("limit_by")
-            .long("limit-by")
-            .env("WEIR_LIMIT_BY")
-            .value_name("KEY")
-            .help(
-                "Key that the limits count by: ip, path, method, route, upstream, consumer, credential, \
+        "--limit-by" => flag_arg("limit-by", "WEIR_LIMIT_BY", "KEY").help(
+            "Key that the limits count by: ip, path, method, route, upstream, consumer, credential, \
                  header:NAME, cookie:NAME, query:NAME, claim:NAME, a combination such as ip+path, or all \
                  for one shared counter [default: ip]",
-            ),
+        ),
         _ => panic!("no setting has the flag `{flag}`"),
     }
 }
@@ -332,4 +305,8 @@ fn non_setting_arg(flag: &str) -> Arg {
 /// Makes `arg` accept several values, comma-separated or by repeating the flag.
 fn multi_valued(arg: Arg) -> Arg {
     arg.action(ArgAction::Append).value_delimiter(',')
+}
+
+fn flag_arg(name: &'static str, variable: &'static str, value_name: &'static str) -> Arg {
+    Arg::new(name).long(name).env(variable).value_name(value_name)
 }

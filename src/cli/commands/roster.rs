@@ -47,10 +47,8 @@ fn format_roster(roster: &RosterView) -> String {
         out += &line(replica, "handed off its tokens to this node");
     }
     for handoff in roster.wills.iter().filter(|handoff| !handoff.executed) {
-        out += &line(
-            &handoff.leaver,
-            &format!("is handing off its tokens to {}", handoff.heir),
-        );
+        let text = format!("is handing off its tokens to {}", handoff.heir);
+        out += &line(&handoff.leaver, &text);
     }
     out
 }

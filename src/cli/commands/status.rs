@@ -50,11 +50,8 @@ fn render(status: &StatusView) -> String {
             Urgency::None | Urgency::Note => "   Note:",
         };
         let stop = if finding.problem.ends_with('?') { "" } else { "." };
-        out.push_str(&format!(
-            "\n{mark} {}{stop}\n   → {}.\n",
-            sanitize(&finding.problem),
-            sanitize(&finding.remedy)
-        ));
+        let (problem, remedy) = (sanitize(&finding.problem), sanitize(&finding.remedy));
+        out.push_str(&format!("\n{mark} {problem}{stop}\n   → {remedy}.\n"));
     }
     out.push('\n');
     out.push_str(&node_table(status));
@@ -72,10 +69,7 @@ fn headline(status: &StatusView) -> String {
         _ => format!("{ready} ready"),
     };
     let mode = status.mode.map_or(String::new(), |mode| format!(", {mode} mode"));
-    let urgent = status
-        .findings
-        .iter()
-        .filter(|finding| finding.urgency > Urgency::Note);
+    let urgent = status.findings.iter().filter(|it| it.urgency > Urgency::Note);
     let attention = match urgent.count() {
         0 if status.findings.is_empty() => "No problems found.".to_owned(),
         0 => "No urgent problems, but see the notes.".to_owned(),
@@ -105,19 +99,17 @@ fn node_table(status: &StatusView) -> String {
             (true, _) => "same",
             (false, _) => "DIFFERS",
         };
-        table.add_row(
-            [
-                node.node_id.clone(),
-                state_label(row).to_owned(),
-                known(&mode),
-                config.to_owned(),
-                clock,
-                known(&node.version),
-                known(&node.listen_address),
-                known(&node.admin_address),
-            ]
-            .map(|cell| sanitize(&cell).into_owned()),
-        );
+        let cells = [
+            node.node_id.clone(),
+            state_label(row).to_owned(),
+            known(&mode),
+            config.to_owned(),
+            clock,
+            known(&node.version),
+            known(&node.listen_address),
+            known(&node.admin_address),
+        ];
+        table.add_row(cells.map(|cell| sanitize(&cell).into_owned()));
     }
     table_text(&table)
 }

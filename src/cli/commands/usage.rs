@@ -25,12 +25,8 @@ const EXIT_INCOMPLETE: u8 = 3;
 /// # Errors
 /// The node rejects the request or does not respond. Nothing is printed then.
 pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
-    let UsagePage {
-        mut usage,
-        complete,
-        mut warnings,
-        ..
-    } = fetch(args).await?;
+    let report = fetch(args).await?;
+    let (mut usage, complete, mut warnings) = (report.usage, report.complete, report.warnings);
     usage.sort_by(|a, b| (&a.client, &a.tier).cmp(&(&b.client, &b.tier)));
     let pages = usage.len().div_ceil(PAGE_ROWS).max(1);
     for (at, rows) in usage.chunks(PAGE_ROWS).chain([&[][..]]).take(pages).enumerate() {
@@ -41,17 +37,14 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
             }
             UsageFormat::Json => print_json(json_lines(rows, at == 0, at + 1 == pages)?)?,
             UsageFormat::Table if at == 0 => {
-                print(as_table(
-                    &usage,
-                    &RuleUnits::fetch(&mut args.node.client()?).await?,
-                ))?;
+                let units = RuleUnits::fetch(&mut args.node.client()?).await?;
+                print(as_table(&usage, &units))?;
             }
             UsageFormat::Table => {}
         }
     }
-    let unnamed = usage
-        .iter()
-        .filter(|row| row.client.strip_prefix("key:").is_some_and(is_key_hash));
+    let unnamed = usage.iter();
+    let unnamed = unnamed.filter(|row| row.client.strip_prefix("key:").is_some_and(is_key_hash));
     if let unnamed @ 1.. = unnamed.count() {
         let rows = usage.len();
         warnings.push(format!(
@@ -59,14 +52,10 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
         ));
     }
     if usage.is_empty() {
-        let whose = if args.client.is_some() {
-            " of this client"
-        } else {
-            ""
-        };
+        let whose = args.client.as_ref().map_or("", |_| " of this client");
+        let window = &args.window;
         print_err(format_args!(
-            "no usage{whose} is recorded for the {} window",
-            args.window
+            "no usage{whose} is recorded for the {window} window"
         ));
     }
     for warning in BTreeSet::from_iter(warnings) {

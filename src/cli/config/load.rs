@@ -68,11 +68,8 @@ impl RunArgs {
                 let remedy = "restore it, or restart Weir to run without its settings";
                 return Err(error(&name, "the file is empty", remedy));
             } else {
-                upper.warn(
-                    file_origin(&name),
-                    "the file is empty",
-                    "add settings, or remove --config",
-                );
+                let remedy = "add settings, or remove --config";
+                upper.warn(file_origin(&name), "the file is empty", remedy);
             }
             upper = upper.over(file);
             own_files.push(name);
@@ -111,11 +108,8 @@ impl RunArgs {
         self.add_secret_files(&mut layer);
         for (name, suggestion) in UnknownVariables::of_process().misspelt {
             let remedy = format!("did you mean `{suggestion}`?");
-            layer.refuse(
-                Origin::Variable(name.into()),
-                "unknown environment variable",
-                &remedy,
-            );
+            let origin = Origin::Variable(name.into());
+            layer.refuse(origin, "unknown environment variable", &remedy);
         }
         layer
     }
@@ -153,11 +147,8 @@ impl RunArgs {
         .map(|(flag, variable)| (Origin::Flag { flag, variable }, self.given(flag)));
         for (origin, values) in [&windows, &rate, &concurrent] {
             if matches!(origin, Origin::Flag { flag, .. } if values.len() < self.given_or_empty(flag).len()) {
-                layer.warn(
-                    origin.clone(),
-                    "has an empty value, which sets no limit",
-                    "set a limit, or unset it",
-                );
+                let remedy = "set a limit, or unset it";
+                layer.warn(origin.clone(), "has an empty value, which sets no limit", remedy);
             }
         }
         if self.kong.is_some() {
@@ -185,11 +176,8 @@ impl RunArgs {
         if let Some((origin, _)) = limit {
             layer.set_rule_with((origin.clone(), &rejoin_limits(windows.1.clone())), &keys);
         } else if !count_by.1.is_empty() {
-            layer.refuse(
-                count_by.0,
-                "requires --limit",
-                "add --limit, such as `--limit 5/minute`",
-            );
+            let remedy = "add --limit, such as `--limit 5/minute`";
+            layer.refuse(count_by.0, "requires --limit", remedy);
         }
         if !targets.1.is_empty() {
             layer.set_upstream(targets.0, &targets.1);
@@ -223,19 +211,13 @@ impl RatelimitArgs {
         for flag in UNSUPPORTED_FLAGS {
             if !self.run.given(&format!("--{flag}")).is_empty() {
                 let origin = Origin::Object(format!("--{flag}").into());
-                layer.refuse(
-                    origin,
-                    "not supported by `weir ratelimit`",
-                    "remove the flag and its variable",
-                );
+                let remedy = "remove the flag and its variable";
+                layer.refuse(origin, "not supported by `weir ratelimit`", remedy);
             }
         }
         let surroundings = host_info();
-        let workers = surroundings
-            .processors
-            .unwrap_or(1)
-            .min(DEFAULT_WORKERS_MAX)
-            .to_string();
+        let processors = surroundings.processors.unwrap_or(1);
+        let workers = processors.min(DEFAULT_WORKERS_MAX).to_string();
         let mut defaults = Layer::default();
         defaults.set_list(&["listen"], &Origin::Nowhere, &[]);
         for (path, value) in [

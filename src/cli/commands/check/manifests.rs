@@ -35,19 +35,15 @@ pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode>
         let mut json = serde_json::to_value(&report)?;
         json["ok"] = is_ok.into();
         json["errors"] = json!(errors);
-        json["summary"] = RESULT_LABELS
-            .iter()
-            .map(|(result, word)| (*word, count(&report, *result)))
-            .collect();
+        let counts = RESULT_LABELS.map(|(result, word)| (word, count(&report, result)));
+        json["summary"] = counts.into_iter().collect();
         print_json(json)?;
     } else {
         print(format_args!("{}", text(&report)?))?;
         for warning in &report.warnings {
             print_err(format_args!("warning: {}", blank_control_chars(warning)));
         }
-        errors
-            .iter()
-            .for_each(|error| print_err(blank_control_chars(error)));
+        errors.iter().for_each(|it| print_err(blank_control_chars(it)));
     }
     Ok(if is_ok {
         ExitCode::SUCCESS

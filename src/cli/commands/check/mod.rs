@@ -27,14 +27,10 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         Some(path) => path.display().to_string(),
         None => "flags and environment".to_owned(),
     };
-    let CheckResult {
-        config,
-        errors,
-        omitted_errors: omitted,
-        warnings,
-        summary,
-    } = check(args);
-    let config = config.filter(|_| errors.is_empty());
+    let result = check(args);
+    let (errors, omitted) = (result.errors, result.omitted_errors);
+    let (warnings, summary) = (result.warnings, result.summary);
+    let config = result.config.filter(|_| errors.is_empty());
     anyhow::ensure!(
         cfg!(feature = "kubernetes") || args.manifests.is_empty(),
         "cannot check manifests: this build of Weir lacks the Cargo feature `kubernetes`"
@@ -60,9 +56,9 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         if omitted > 0 {
             print_err(format_args!("and {omitted} more"));
         }
-        warnings
-            .iter()
-            .for_each(|warning| print_err(format_args!("warning: {warning}")));
+        for warning in &warnings {
+            print_err(format_args!("warning: {warning}"));
+        }
         if let Some(summary) = &summary {
             print_err(summary);
         }

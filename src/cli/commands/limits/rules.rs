@@ -50,11 +50,9 @@ pub(super) async fn change(
 }
 
 pub(super) fn format_change(view: &RuleView, units: &RuleUnits) -> String {
+    let name = &view.name;
     if view.windows.is_empty() {
-        return format!(
-            "{}: override removed; this node's configuration has no such rule\n",
-            view.name
-        );
+        return format!("{name}: override removed; this node's configuration has no such rule\n");
     }
     let windows = units.format_limits(&view.name, &view.windows);
     let origin = match (view.source, &view.until) {
@@ -70,15 +68,11 @@ pub(super) fn format_change(view: &RuleView, units: &RuleUnits) -> String {
     };
     match &view.from {
         None if view.mode == SyncMode::Bounded && !view.unaware.is_empty() => format!(
-            "{}: {windows}{origin}, active once all live nodes acknowledge it; until then, new windows \
-             use the lower limit\n",
-            view.name
+            "{name}: {windows}{origin}, active once all live nodes acknowledge it; until then, new windows \
+             use the lower limit\n"
         ),
         None => format!("{}: {windows}{origin}, active\n", view.name),
-        Some(from) => format!(
-            "{}: {windows}{origin}, active for windows that start after {from}\n",
-            view.name
-        ),
+        Some(from) => format!("{name}: {windows}{origin}, active for windows that start after {from}\n"),
     }
 }
 
@@ -99,13 +93,8 @@ pub(super) fn format_rules(rules: &[RuleView], units: &RuleUnits) -> String {
             None => rule.by.clone(),
         };
         let windows = units.format_limits(&rule.name, &rule.windows);
-        let cells = [
-            &rule.name,
-            &by,
-            &windows,
-            &rule.mode.to_string(),
-            &format_source(rule, units),
-        ];
+        let source = format_source(rule, units);
+        let cells = [&rule.name, &by, &windows, &rule.mode.to_string(), &source];
         table.add_row(cells.map(|cell| sanitize(cell)));
     }
     table_text(&table)

@@ -51,9 +51,8 @@ pub(super) async fn fetch(
 /// Fetches the `count` counters that are closest to their limits. A node of the first release ranks them by hits alone.
 async fn fetch_ranking(node: &mut AdminClient, count: u16) -> anyhow::Result<ClusterRanking> {
     let path = format!("/v1/limits?limit={count}");
-    let response = node
-        .send(Method::GET, &format!("{path}&sort=share"), None::<()>)
-        .await?;
+    let sorted_path = format!("{path}&sort=share");
+    let response = node.send(Method::GET, &sorted_path, None::<()>).await?;
     if response.status == StatusCode::BAD_REQUEST {
         return node.call(Method::GET, &path, None::<()>).await;
     }
@@ -62,10 +61,8 @@ async fn fetch_ranking(node: &mut AdminClient, count: u16) -> anyhow::Result<Clu
 
 /// Raises the row's denials to at least the local count, because older versions report only that.
 fn with_local_denials(row: Row) -> Row {
-    Row {
-        denied: row.denied.max(row.ranked.denied_here),
-        ..row
-    }
+    let denied = row.denied.max(row.ranked.denied_here);
+    Row { denied, ..row }
 }
 
 impl Ranking {
@@ -79,53 +76,35 @@ impl Ranking {
 
     fn merge(&mut self, remote: ClusterRanking) {
         // If the admin APIs listen on loopback, every peer's address leads to the node on this machine.
-        let is_new = remote
-            .node_id
-            .is_none_or(|node| self.reporting_nodes.insert(node));
+        let is_new = remote.node_id.is_none_or(|id| self.reporting_nodes.insert(id));
         let counter = |limit: &LimitView| {
-            (
-                limit.key.clone(),
-                limit.rule.clone(),
-                limit.period.clone(),
-                is_window(limit).then(|| limit.window_start.clone()),
-            )
+            let start = is_window(limit).then(|| limit.window_start.clone());
+            (limit.key.clone(), limit.rule.clone(), limit.period.clone(), start)
         };
-        let remote = remote
-            .limits
-            .into_iter()
-            .map(|row| (counter(&row.ranked.counted), row.ranked));
+        let remote = remote.limits.into_iter();
+        let remote = remote.map(|row| (counter(&row.ranked.counted), row.ranked));
         let mut remote: BTreeMap<_, _> = remote.collect();
         for Row { ranked, denied } in &mut self.rows {
             if let Some(peer_ranking) = remote.remove(&counter(&ranked.counted)) {
                 *denied = denied.saturating_add(if is_new { peer_ranking.denied_here } else { 0 });
-                let name = ranked
-                    .counted
-                    .name
-                    .take()
-                    .or_else(|| peer_ranking.counted.name.clone());
+                let peer = peer_ranking.counted;
+                let name = ranked.counted.name.take().or_else(|| peer.name.clone());
                 // A queue is local, and a node without requests can lag behind on slots and tokens.
-                if is_new
-                    && !is_window(&peer_ranking.counted)
-                    && peer_ranking.counted.total > ranked.counted.total
-                {
-                    ranked.counted = peer_ranking.counted;
+                if is_new && !is_window(&peer) && peer.total > ranked.counted.total {
+                    ranked.counted = peer;
                 }
                 ranked.counted.name = name;
             }
         }
         // A node has the windows of all keys, but other limits only for the keys that it has seen.
-        let others = remote
-            .into_values()
-            .filter(|row| is_new && !is_window(&row.counted));
+        let others = remote.into_values();
+        let others = others.filter(|row| is_new && !is_window(&row.counted));
         self.rows
             .extend(others.map(|ranked| with_local_denials(Row { ranked, denied: 0 })));
         let is_full = |row: &Row| row.ranked.counted.remaining == Some(0);
         self.rows.sort_by_key(|row| {
-            let limit = &row.ranked.counted;
-            Reverse((
-                is_full(row).then_some(row.denied),
-                percent(limit).map(|percent| percent.min(100)),
-            ))
+            let percent = percent(&row.ranked.counted).map(|percent| percent.min(100));
+            Reverse((is_full(row).then_some(row.denied), percent))
         });
     }
 
@@ -150,10 +129,10 @@ impl Ranking {
         }
         let mut out = table_text(&table);
         if self.reporting_nodes.len() < nodes {
-            out.push_str(&format!(
-                "\nDenial counts cover {} of {nodes} nodes. Use --admin to query another node.\n",
-                self.reporting_nodes.len()
-            ));
+            let covered = self.reporting_nodes.len();
+            out += &format!(
+                "\nDenial counts cover {covered} of {nodes} nodes. Use --admin to query another node.\n"
+            );
         }
         if self.rows.iter().any(|row| row.ranked.counted.name.is_none()) {
             out.push_str("\nClients are shown by key if their name is a credential, or unknown here. Use --admin to query another node.\n");
