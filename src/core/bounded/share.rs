@@ -120,11 +120,8 @@ impl Membership {
     fn rank(&self, index: usize, salt: u64) -> usize {
         let mine = fmix64(self.members[index].hash ^ salt);
         let before = |(other, member): (usize, &Member)| (fmix64(member.hash ^ salt), other) < (mine, index);
-        self.members
-            .iter()
-            .enumerate()
-            .filter(|entry| before(*entry))
-            .count()
+        let indexed = self.members.iter().enumerate();
+        indexed.filter(|entry| before(*entry)).count()
     }
 }
 

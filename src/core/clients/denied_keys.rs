@@ -73,10 +73,8 @@ impl DeniedKeys {
     #[must_use]
     pub fn read(&self, now: UnixMillis) -> Vec<DeniedKey> {
         // A panic cannot leave an entry half written.
-        let all = self
-            .0
-            .iter()
-            .flat_map(|set| set.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        let sets = self.0.iter();
+        let all = sets.flat_map(|set| set.lock().unwrap_or_else(PoisonError::into_inner).clone());
         all.filter(|known| known.window.end > now).collect()
     }
 }

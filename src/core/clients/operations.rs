@@ -158,10 +158,8 @@ impl<'l> Clients<'l> {
                 let client = ClientId::new(family, key);
                 // The clock of the node that wrote it may be ahead.
                 let is_earlier = |it: &Override| it.since() < period.window_at(time).end;
-                self.store()
-                    .limits
-                    .get(client, is_earlier)
-                    .filter(|is_earlier| *is_earlier)?;
+                let stored_is_earlier = self.store().limits.get(client, is_earlier);
+                stored_is_earlier.filter(|is_earlier| *is_earlier)?;
                 self.store().window_limit(client, period, time)
             });
         Some(own.unwrap_or(policy.limit))
@@ -345,11 +343,8 @@ impl<'l> Clients<'l> {
         if table.extra_limits(index).is_none() && !table.windows(index).iter().any(|it| is_long(it.period)) {
             return;
         }
-        let wait = self
-            .limiter
-            .peek(&[charge], now)
-            .denier()
-            .map(|state| state.reset_seconds);
+        let peeked = self.limiter.peek(&[charge], now);
+        let wait = peeked.denier().map(|state| state.reset_seconds);
         if let Some(wait) = wait
             .map(Duration::from_secs)
             .filter(|wait| *wait >= REPLICATE_NAME_AFTER)
@@ -362,10 +357,8 @@ impl<'l> Clients<'l> {
     pub fn hand_off_names(self, now: UnixMillis) {
         let (table, mut indices) = (self.limiter.table(), HashMap::new());
         for (index, _) in table.rules.iter() {
-            let long = table
-                .windows(index)
-                .iter()
-                .filter(|it| it.period.nominal() > REPLICATE_NAME_AFTER);
+            let entries = table.windows(index).iter();
+            let long = entries.filter(|it| it.period.nominal() > REPLICATE_NAME_AFTER);
             indices.extend(long.map(|it| (it.id, index)));
         }
         if indices.is_empty() {
@@ -447,10 +440,8 @@ impl<'l> Clients<'l> {
     /// Returns the name of `key`, as this node has seen it or a peer has replicated it.
     #[must_use]
     pub fn name(self, key: KeyHash) -> Option<String> {
-        self.limiter
-            .names()
-            .name(key)
-            .or_else(|| self.replicated_name(key))
+        let local_name = self.limiter.names().name(key);
+        local_name.or_else(|| self.replicated_name(key))
     }
 
     /// Returns up to `count` keys whose replicated names satisfy `matches`. Scans all names.

@@ -58,10 +58,8 @@ impl OverriddenRules {
     /// Returns an upper bound on the active records of the current rules.
     pub(super) fn active_upper_bound(&self) -> usize {
         let state = self.state();
-        let current = state
-            .in_use
-            .iter()
-            .filter(|(id, _)| state.configured.contains(id));
+        let used = state.in_use.iter();
+        let current = used.filter(|(id, _)| state.configured.contains(id));
         current.map(|(_, usage)| usage.active_records).sum()
     }
 

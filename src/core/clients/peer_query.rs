@@ -168,20 +168,15 @@ impl Clients<'_> {
         }
         if !query.search_terms.is_empty() {
             let keys = self.limiter.names().find(|name| query.matches(name));
-            reply.matching_keys = keys
-                .iter()
-                .take(SurveyQuery::ENTRIES_MAX.into())
-                .map(|key| key.0)
-                .collect();
+            let first_keys = keys.iter().take(SurveyQuery::ENTRIES_MAX.into());
+            reply.matching_keys = first_keys.map(|key| key.0).collect();
         }
         if query.keys.is_empty() && query.top_count == 0 {
             return reply;
         }
         let rules = self.limiter.rules();
-        let ids: HashMap<usize, u64> = rules
-            .iter()
-            .map(|(index, rule)| (index, tier_id(rule).0))
-            .collect();
+        let ids = rules.iter().map(|(index, rule)| (index, tier_id(rule).0));
+        let ids: HashMap<usize, u64> = ids.collect();
         let public = rules.iter().filter(|(_, rule)| !self.counts_credentials(rule));
         let public: HashSet<_> = public.filter_map(|(index, _)| ids.get(&index)).collect();
         let named = query.keys.iter().filter(|(rule, _)| public.contains(rule));
@@ -239,10 +234,7 @@ impl Clients<'_> {
         let mut loads: Vec<_> = loads.collect();
         loads.sort_unstable_by_key(|(rank, _)| *rank);
         let count = (wanted.len() + usize::from(query.top_count)).min(SurveyQuery::ENTRIES_MAX.into());
-        loads
-            .into_iter()
-            .take(count)
-            .map(|(_, requests)| requests)
-            .collect()
+        let top_loads = loads.into_iter().take(count);
+        top_loads.map(|(_, requests)| requests).collect()
     }
 }

@@ -42,11 +42,8 @@ impl ClientRules {
         let traits = self.properties_of(rule);
         let own = rule.counted_windows().map(|it| it.period);
         let own = own.filter(|_| traits.reports_usage && traits.report_period.is_none());
-        let shared = self
-            .reported_periods
-            .get(parent_rule_name(rule))
-            .into_iter()
-            .flatten();
+        let of_parent = self.reported_periods.get(parent_rule_name(rule));
+        let shared = of_parent.into_iter().flatten();
         let all: BTreeSet<_> = own.chain(traits.report_period).chain(shared.copied()).collect();
         all.into_iter().collect()
     }

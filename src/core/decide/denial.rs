@@ -137,9 +137,8 @@ pub(crate) fn peek_window(
     now: UnixMillis,
 ) -> (WindowState, Option<DenialReason>) {
     let view = WindowView::read(check, counters, now);
-    let reason = check
-        .exceeds_limit(view.counts, view.quota)
-        .then(|| view.reason_when_full(counters));
+    let is_full = check.exceeds_limit(view.counts, view.quota);
+    let reason = is_full.then(|| view.reason_when_full(counters));
     let mut state = view.state(now);
     if let Some(reason) = reason {
         let until = view.fits_at(counters, reason, now);
@@ -206,9 +205,8 @@ impl<'a> WindowView<'a> {
     }
 
     fn unused_lease(&self, row: RowRef) -> Option<(Shortfall, u64)> {
-        let ceiling = self
-            .counts
-            .lease_ceiling(self.quota.count_max, self.check.scope.nodes());
+        let nodes = self.check.scope.nodes();
+        let ceiling = self.counts.lease_ceiling(self.quota.count_max, nodes);
         let hits = self.check.charge.hits.get().into();
         self.is_leased
             .then(|| (Shortfall { row, hits }, ceiling.saturating_sub(self.counts.own)))
@@ -254,10 +252,8 @@ impl<'a> WindowView<'a> {
         if !self.check.entry.has_holds {
             return DenialReason::Limit;
         }
-        let (key, hits) = (
-            self.check.row_key(counters, self.window),
-            u64::from(self.check.charge.hits.get()),
-        );
+        let key = self.check.row_key(counters, self.window);
+        let hits = u64::from(self.check.charge.hits.get());
         if counters.refunded(&key) + hits <= self.quota.count_max {
             DenialReason::InFlight
         } else {
@@ -267,19 +263,15 @@ impl<'a> WindowView<'a> {
 
     /// Returns whether the request would fit without the holds of the previous generation and of this one.
     fn waits_for_earlier_holds(&self, counters: &Counters) -> bool {
-        let row = self
-            .check
-            .entry
-            .has_holds
-            .then(|| self.check.row_key(counters, self.window));
-        row.is_some_and(|row| {
-            let earlier = counters.previous_generation_holds(&row);
-            let carried = self
-                .check
-                .carried_hits(self.quota, counters, self.window, self.now);
-            let spent = counters.settled_hits(&row).saturating_sub(earlier) + carried;
-            earlier > 0 && spent + u64::from(self.check.charge.hits.get()) <= self.quota.limit
-        })
+        let check = self.check;
+        if !check.entry.has_holds {
+            return false;
+        }
+        let row = check.row_key(counters, self.window);
+        let earlier = counters.previous_generation_holds(&row);
+        let carried = check.carried_hits(self.quota, counters, self.window, self.now);
+        let spent = counters.settled_hits(&row).saturating_sub(earlier) + carried;
+        earlier > 0 && spent + u64::from(check.charge.hits.get()) <= self.quota.limit
     }
 
     fn reason_without_tokens(&self, counters: &Counters) -> DenialReason {
@@ -293,9 +285,7 @@ impl<'a> WindowView<'a> {
 
     /// Returns when a request that this window denies would fit, if no other hits are counted until then.
     fn fits_at(&self, counters: &Counters, reason: DenialReason, now: UnixMillis) -> UnixMillis {
-        let Self {
-            check, window, quota, ..
-        } = *self;
+        let (check, window, quota) = (self.check, self.window, self.quota);
         match reason {
             DenialReason::InFlight | DenialReason::NoRights => {
                 now.plus(TRANSIENT_RETRY_AFTER).min(window.end)

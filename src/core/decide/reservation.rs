@@ -166,9 +166,8 @@ impl Hold {
                 counters.add(&row, cost, since);
             }
             HoldTarget::Bucket(bucket) => {
-                let now = Some(counters.last_time())
-                    .filter(|time| time.0 > 0)
-                    .unwrap_or(since);
+                let last_time = counters.last_time();
+                let now = if last_time.0 > 0 { last_time } else { since };
                 settled.wakes_replication = bucket.settle(counters, held, cost, now);
             }
             HoldTarget::Window { row, costs, carried } => {
@@ -190,10 +189,8 @@ impl Hold {
                 let row = if costs == row {
                     row
                 } else {
-                    let key = counters.toggle_generation_key(&RowKey {
-                        key: costs.key,
-                        ..row
-                    });
+                    let key = costs.key;
+                    let key = counters.toggle_generation_key(&RowKey { key, ..row });
                     RowKey { key, ..row }
                 };
                 settled.window_usage =

@@ -257,13 +257,11 @@ impl WindowCheck<'_> {
                 counters.record_limit(&self.row_key(counters, window), quota.limit, now);
             }
         } else if !self.entry.has_holds {
-            quota.limit = row
-                .and_then(|row| counters.per_request_limit(&row))
-                .unwrap_or(quota.limit);
+            let per_request = row.and_then(|row| counters.per_request_limit(&row));
+            quota.limit = per_request.unwrap_or(quota.limit);
         }
-        let available = quota
-            .limit
-            .saturating_sub(self.carried_hits(quota, counters, window, now));
+        let carried = self.carried_hits(quota, counters, window, now);
+        let available = quota.limit.saturating_sub(carried);
         quota.count_max = row.map_or(available, |row| counters.count_max(&row, available));
         if let Some(row) = row.filter(|_| quota.count_max == LOCAL_COUNT_MAX) {
             quota.count_max = self.saturated_count_max(counters, &row, available, now);
@@ -273,14 +271,10 @@ impl WindowCheck<'_> {
 
     /// Returns the runtime limit of the client. Bounded mode has allocated its tokens by the rule's limit.
     fn client_limit(&self, quota: Quota, counters: &Counters, now: UnixMillis) -> Option<u64> {
-        let family = self
-            .entry
-            .override_family
-            .filter(|_| quota.mode != SyncMode::Bounded)?;
-        let client = ClientId::new(family, self.charge.key);
-        counters
-            .client_store()
-            .window_limit(client, self.entry.period, now)
+        let family = self.entry.override_family;
+        let family = family.filter(|_| quota.mode != SyncMode::Bounded)?;
+        let (store, client) = (counters.client_store(), ClientId::new(family, self.charge.key));
+        store.window_limit(client, self.entry.period, now)
     }
 
     /// Returns the highest allowed count of a `row` whose refunds and limit add up to the counter's maximum. Holds move to a
@@ -314,12 +308,8 @@ impl WindowCheck<'_> {
             limit: quota.limit,
             cost: self.charge.hits.get().into(),
         };
-        sliding::carryover(
-            self.previous_usage(counters, window, quota.mode),
-            request,
-            window,
-            now,
-        )
+        let previous = self.previous_usage(counters, window, quota.mode);
+        sliding::carryover(previous, request, window, now)
     }
 
     /// Returns the row that the charge counts in during `window`.
@@ -403,10 +393,8 @@ impl WindowCheck<'_> {
 
     /// Returns the state to report for an uncounted request, as if it were the only one in the window.
     pub(crate) fn uncounted_state(&self, window: Window, quota: Quota, now: UnixMillis) -> WindowState {
-        let remaining = quota
-            .count_max
-            .min(quota.limit)
-            .saturating_sub(self.charge.hits.get().into());
+        let available = quota.count_max.min(quota.limit);
+        let remaining = available.saturating_sub(self.charge.hits.get().into());
         self.state(window, quota.limit, remaining, now)
     }
 

@@ -95,9 +95,8 @@ impl Leases {
         self.must_push_counts |= is_handover;
         self.handover_count += u64::from(is_handover);
         self.arbiters.clone_from(arbiters);
-        self.windows
-            .ledgers
-            .retain(|row| self.peers.arbiter(row.key) == LOCAL);
+        let ledgers = &mut self.windows.ledgers;
+        ledgers.retain(|row| self.peers.arbiter(row.key) == LOCAL);
         true
     }
 }

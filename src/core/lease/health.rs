@@ -106,16 +106,11 @@ impl Leases {
     pub(crate) fn health(&self, origins: &Origins, now: Now) -> LeaseHealth {
         let links = origins.live().map(|(index, origin)| {
             let link = self.peers.link(index);
+            let is_recent = |at: Duration| now.monotonic < at + REPORT_DELAY;
             let state = match link {
                 None => LinkState::Unsupported,
                 // A CPU-starved node drops datagrams on any network, and reports that problem itself.
-                Some(link)
-                    if link
-                        .last_slow_frame_at()
-                        .is_some_and(|at| now.monotonic < at + REPORT_DELAY) =>
-                {
-                    LinkState::Healthy
-                }
+                Some(link) if link.last_slow_frame_at().is_some_and(is_recent) => LinkState::Healthy,
                 Some(link) if link.suspected_for(now.monotonic) >= Some(REPORT_DELAY) => {
                     LinkState::Unreachable
                 }

@@ -127,10 +127,8 @@ impl Schedule {
 
     #[cold]
     fn earlier_policy_at(&self, start: UnixMillis) -> Policy {
-        let earlier = self
-            .earlier_policies
-            .iter()
-            .find(|earlier| start <= earlier.until);
+        let mut policies = self.earlier_policies.iter();
+        let earlier = policies.find(|earlier| start <= earlier.until);
         earlier.map_or(self.newest, |earlier| earlier.policy)
     }
 
@@ -156,10 +154,8 @@ impl Schedule {
             next.earlier_policies[0].policy = stricter(first.policy, next.earlier_policies[0].policy);
         }
         next.newest = policy;
-        next.newest_from = next
-            .earlier_policies
-            .last()
-            .map_or(UnixMillis(0), |last| last.until);
+        let last_policy = next.earlier_policies.last();
+        next.newest_from = last_policy.map_or(UnixMillis(0), |last| last.until);
         next
     }
 

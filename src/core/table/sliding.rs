@@ -106,10 +106,8 @@ fn carryover_fits_at(
             length - span(hits, previous.hits)
         }
     };
-    let at_rate = previous
-        .last_hit_ms
-        .min(length)
-        .saturating_sub(span(room, request.limit));
+    let last_hit_ms = previous.last_hit_ms.min(length);
+    let at_rate = last_hit_ms.saturating_sub(span(room, request.limit));
     UnixMillis(
         window.start.0
             + time_to_decay(room)

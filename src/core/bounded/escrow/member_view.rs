@@ -129,11 +129,9 @@ impl MemberTable {
     /// Returns the replicas that have a newer incarnation at the same address. They have stopped, because two processes cannot
     /// share a socket.
     pub(super) fn superseded_replicas(&self) -> impl Iterator<Item = &ReplicaId> {
-        let newest: BTreeMap<_, _> = self
-            .addresses
-            .iter()
-            .map(|(replica, address)| ((&replica.node, address), replica.generation))
-            .collect();
+        let newest = self.addresses.iter();
+        let newest = newest.map(|(replica, address)| ((&replica.node, address), replica.generation));
+        let newest: BTreeMap<_, _> = newest.collect();
         let is_older = move |(replica, address): &(&ReplicaId, &SocketAddr)| {
             let latest = newest.get(&(&replica.node, *address));
             latest.is_some_and(|latest| *latest > replica.generation)

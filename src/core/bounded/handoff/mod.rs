@@ -150,11 +150,8 @@ impl HandoffState {
         record: &HandoffRecord,
         held: impl Fn(&ReplicaId) -> u64,
     ) -> Result<bool, HandoffError> {
-        let handoff = record
-            .will
-            .as_ref()
-            .filter(|handoff| handoff.heir == self.me)
-            .ok_or(HandoffError::NoWill)?;
+        let handoff = record.will.as_ref().filter(|handoff| handoff.heir == self.me);
+        let handoff = handoff.ok_or(HandoffError::NoWill)?;
         if self.local_record.executed.contains(leaver) {
             return Ok(false);
         }
@@ -213,11 +210,8 @@ impl HandoffState {
         let open = |membership: &&'a Arc<Membership>| is_open(membership.start());
         handoff.add(&self.me, final_version, taken.into_iter().filter(open));
         for (replica, part) in &self.inherited {
-            let mut shares = part
-                .shares
-                .iter()
-                .filter(|share| is_open(share.start()))
-                .peekable();
+            let shares = part.shares.iter().filter(|share| is_open(share.start()));
+            let mut shares = shares.peekable();
             match (has_rows(replica), shares.peek()) {
                 (false, None) => {}
                 (false, Some(_)) => handoff.add(replica, 0, shares),

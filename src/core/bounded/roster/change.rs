@@ -74,10 +74,8 @@ impl Roster {
     /// is at most the maximum skew after its own start time.
     fn retire_superseded(&mut self) {
         let known = || {
-            self.local_record
-                .members
-                .keys()
-                .chain(self.local_record.departed.keys())
+            let record = &self.local_record;
+            record.members.keys().chain(record.departed.keys())
         };
         let mut newest: BTreeMap<&NodeId, Generation> = BTreeMap::new();
         for replica in known() {
@@ -98,10 +96,8 @@ impl Roster {
             if replica == self.me {
                 self.stop_taking_shares(StopReason::Superseded);
                 // The newer incarnation is also why other nodes removed this one.
-                self.stop_reason = self
-                    .stop_reason
-                    .filter(|end| *end != StopReason::Forgotten)
-                    .or(Some(StopReason::Superseded));
+                let earlier_reason = self.stop_reason.filter(|end| *end != StopReason::Forgotten);
+                self.stop_reason = earlier_reason.or(Some(StopReason::Superseded));
             } else if self.config.retire_on_restart {
                 self.mark_departed(&replica, until);
             }
@@ -111,10 +107,8 @@ impl Roster {
     pub(super) fn forget_departed(&mut self) {
         let earliest = self.first_undecided_window();
         let is_over = |until: &UnixMillis| until.plus(DEPARTED_RETENTION) < earliest;
-        let forgotten: Vec<_> = self
-            .local_record
-            .departed
-            .iter()
+        let departures = self.local_record.departed.iter();
+        let forgotten: Vec<_> = departures
             .filter(|(replica, until)| is_over(until) && !self.is_listed_by_any_member(replica))
             .map(|(replica, _)| replica.clone())
             .collect();
@@ -146,15 +140,10 @@ impl Roster {
 
     /// Returns the start of the earliest open window whose membership is not decided, or the current time.
     fn first_undecided_window(&self) -> UnixMillis {
-        let undecided = self
-            .open_windows
-            .iter()
-            .filter(|start| !self.decided.contains_key(start));
-        undecided
-            .min()
-            .copied()
-            .unwrap_or(self.latest_time)
-            .min(self.latest_time)
+        let open_starts = self.open_windows.iter();
+        let undecided = open_starts.filter(|start| !self.decided.contains_key(start));
+        let earliest = undecided.min().copied();
+        earliest.unwrap_or(self.latest_time).min(self.latest_time)
     }
 
     /// Returns whether the newest record received from any member still lists `replica`.

@@ -194,12 +194,8 @@ impl Roster {
             return;
         };
         let expired = |since: &UnixMillis| since.plus(timeout) <= self.latest_time;
-        let gone: Vec<_> = self
-            .dead
-            .iter()
-            .filter(|(_, since)| expired(since))
-            .map(|(id, _)| id.clone())
-            .collect();
+        let gone = self.dead.iter().filter(|(_, since)| expired(since));
+        let gone: Vec<_> = gone.map(|(id, _)| id.clone()).collect();
         if !gone.is_empty() {
             self.update(now, |roster| {
                 gone.iter().for_each(|replica| roster.mark_departed_now(replica));
@@ -248,21 +244,13 @@ impl Roster {
     /// still running, up to one extra limit may be admitted.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Vec<ReplicaId> {
         let of_node = |id: &&ReplicaId| id.node == *node && **id != self.me;
-        let generations: Vec<_> = self
-            .local_record
-            .members
-            .keys()
-            .filter(of_node)
-            .cloned()
-            .collect();
+        let member_ids = self.local_record.members.keys();
+        let generations: Vec<_> = member_ids.filter(of_node).cloned().collect();
         let newest = generations
             .last()
             .filter(|newest| generations.len() > 1 && !self.dead.contains_key(*newest));
-        let gone: Vec<_> = generations
-            .iter()
-            .filter(|id| Some(*id) != newest)
-            .cloned()
-            .collect();
+        let gone = generations.iter().filter(|id| Some(*id) != newest);
+        let gone: Vec<_> = gone.cloned().collect();
         self.update(now, |roster| {
             gone.iter().for_each(|replica| roster.mark_departed_now(replica));
         });
@@ -276,12 +264,8 @@ impl Roster {
         let is_open = |start: &&UnixMillis| {
             **start > self.pruned_at || self.open_windows.contains(start) || self.decided.contains_key(start)
         };
-        let open: BTreeSet<UnixMillis> = open
-            .iter()
-            .filter(is_open)
-            .take(WINDOW_STARTS_MAX)
-            .copied()
-            .collect();
+        let open = open.iter().filter(is_open);
+        let open: BTreeSet<UnixMillis> = open.take(WINDOW_STARTS_MAX).copied().collect();
         self.advance_clock(now);
         self.decided
             .retain(|start, _| open.contains(start) || *start > self.latest_time);
@@ -302,16 +286,10 @@ impl Roster {
 
     /// Returns the status of all members, including the departed ones that are still retained.
     pub fn members(&self) -> impl Iterator<Item = MemberStatus> {
-        let departed = self
-            .local_record
-            .departed
-            .iter()
-            .map(|(id, until)| (id, *until, Some(*until)));
-        let present = self
-            .local_record
-            .members
-            .iter()
-            .map(|(id, from)| (id, *from, None));
+        let departed = self.local_record.departed.iter();
+        let departed = departed.map(|(id, until)| (id, *until, Some(*until)));
+        let present = self.local_record.members.iter();
+        let present = present.map(|(id, from)| (id, *from, None));
         present.chain(departed).map(|(id, from, departed_until)| {
             let record = self.peer_records.get(id);
             MemberStatus {

@@ -89,11 +89,8 @@ impl Roster {
         if self.local_record.active || members.iter().any(active) || !self.rules.get().min_roster {
             return Ok(());
         }
-        let present = members
-            .iter()
-            .map(|member| &member.node)
-            .collect::<BTreeSet<_>>()
-            .len();
+        let member_nodes = members.iter().map(|member| &member.node);
+        let present = member_nodes.collect::<BTreeSet<_>>().len();
         let needed = self.config.min_roster;
         if present < needed {
             return Err(NoShareReason::Gathering { present, needed });
@@ -121,12 +118,8 @@ impl Roster {
         let late = |(_, until): &(&ReplicaId, &UnixMillis)| {
             self.rules.get().count_departed_members && **until >= start
         };
-        let departed = self
-            .local_record
-            .departed
-            .iter()
-            .filter(late)
-            .map(|(replica, _)| replica);
+        let departed = self.local_record.departed.iter();
+        let departed = departed.filter(late).map(|(replica, _)| replica);
         self.local_record.members.keys().chain(departed).collect()
     }
 }

@@ -232,11 +232,9 @@ impl<P: Copy + Ord> TokenExchange<P> {
         if need == 0 && left >= low_water {
             return SmallVec::new();
         }
-        let in_flight = self
-            .requests
-            .iter()
-            .filter(|(_, state)| !state.is_peer_out_of_tokens && state.retry_at > Some(now))
-            .count();
+        let states = self.requests.iter().map(|(_, state)| state);
+        let pending = states.filter(|state| !state.is_peer_out_of_tokens && state.retry_at > Some(now));
+        let in_flight = pending.count();
         let mut richest: SmallVec<[(u64, P); 16]> = peers
             .into_iter()
             .filter(|(peer, estimate)| (need > 0 || *estimate > 0) && self.may_request(*peer, now))
@@ -270,11 +268,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
     }
 
     fn may_request(&self, peer: P, now: Duration) -> bool {
-        let state = self
-            .requests
-            .iter()
-            .find(|(other, _)| *other == peer)
-            .map(|(_, state)| state);
+        let state = self.requests.iter().find(|(other, _)| *other == peer);
+        let state = state.map(|(_, state)| state);
         state.is_none_or(|state| state.retry_at <= Some(now))
     }
 
@@ -316,13 +311,11 @@ fn entry_or_default<const N: usize, P: Copy + PartialEq, V: Default>(
     map: &mut SmallVec<[(P, V); N]>,
     peer: P,
 ) -> &mut V {
-    let index = map
-        .iter()
-        .position(|(other, _)| *other == peer)
-        .unwrap_or_else(|| {
-            map.push((peer, V::default()));
-            map.len() - 1
-        });
+    let index = map.iter().position(|(other, _)| *other == peer);
+    let index = index.unwrap_or_else(|| {
+        map.push((peer, V::default()));
+        map.len() - 1
+    });
     &mut map[index].1
 }
 

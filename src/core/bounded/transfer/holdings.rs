@@ -87,10 +87,9 @@ impl TokenHoldings {
             |holder: &ReplicaId| holder == own || self.predecessors.iter().any(|(id, _)| id == holder);
         let share = shares.share_of(is_held, limit, view.key.key, view.key.window);
         let granted_to_me = transfers.map_or(0, RowTransfers::received);
-        let granted_to_others = self
-            .predecessors
-            .iter()
-            .map(|(_, hash)| transfers.map_or(0, |transfers| transfers.granted_to(*hash)));
+        let others = self.predecessors.iter();
+        let granted_to_others =
+            others.map(|(_, hash)| transfers.map_or(0, |transfers| transfers.granted_to(*hash)));
         let state = context.rows.get(row);
         let consumed_by_others = self.predecessors.iter().map(|(id, _)| {
             let index = context.origins.index_of(id);

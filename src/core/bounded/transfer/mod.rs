@@ -352,10 +352,8 @@ impl TokenTransfers {
 
     /// Returns the rows with transfers that satisfy `is_selected`, sorted for determinism.
     fn rows_where(&self, is_selected: impl Fn(&RowRef, &RowTransfers) -> bool) -> Vec<RowRef> {
-        let selected = self
-            .rows
-            .iter()
-            .filter(|(row, transfers)| is_selected(row, transfers));
+        let selected = self.rows.iter();
+        let selected = selected.filter(|(row, transfers)| is_selected(row, transfers));
         let mut rows: Vec<RowRef> = selected.map(|(row, _)| *row).collect();
         rows.sort_unstable();
         rows

@@ -59,11 +59,8 @@ impl RowTransfers {
             return rises;
         }
         // No valid grantor has more recipients, so further ones are ignored.
-        let recipients = self
-            .peer_grants
-            .iter()
-            .filter(|(other, _)| *other == grantor)
-            .count();
+        let recipients = self.peer_grants.iter().filter(|(other, _)| *other == grantor);
+        let recipients = recipients.count();
         let has_room = recipients < GRANTS_MAX;
         if has_room {
             self.peer_grants.push((grantor, grant));
@@ -166,10 +163,8 @@ impl RowTransfers {
 
     /// Removes and returns the live peers whose last reply said that this replica has no tokens.
     pub(super) fn take_peers_to_notify(&mut self, is_live: impl Fn(u64) -> bool) -> SmallVec<[u64; 2]> {
-        let (live, others) = self
-            .peers_to_notify
-            .drain(..)
-            .partition(|requester| is_live(*requester));
+        let requesters = self.peers_to_notify.drain(..);
+        let (live, others) = requesters.partition(|requester| is_live(*requester));
         self.peers_to_notify = others;
         live
     }
@@ -182,10 +177,8 @@ impl RowTransfers {
 
     /// Returns the known grants to `recipient` from all replicas, including this one.
     pub(super) fn granted_to(&self, recipient: u64) -> u64 {
-        let reported = self
-            .peer_grants
-            .iter()
-            .filter(|(_, grant)| grant.taker == recipient);
+        let reported = self.peer_grants.iter();
+        let reported = reported.filter(|(_, grant)| grant.taker == recipient);
         reported
             .map(|(_, grant)| grant.hits)
             .fold(self.exchange.granted_to(recipient), u64::saturating_add)

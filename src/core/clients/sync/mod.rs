@@ -351,10 +351,8 @@ impl ClientSync {
     #[must_use]
     pub fn is_acknowledged(&self) -> bool {
         let streams = self.limiter.clients().store().streams();
-        let mut cursors = self
-            .followers
-            .iter()
-            .flat_map(|it| it.cursors.iter().zip(streams));
+        let all_followers = self.followers.iter();
+        let mut cursors = all_followers.flat_map(|it| it.cursors.iter().zip(streams));
         cursors.all(|(cursor, stream)| cursor.has_delivered(stream.head()))
     }
 
@@ -401,10 +399,8 @@ impl Cursor {
             return false;
         }
         let mut has_timed_out = false;
-        let overdue = self
-            .in_flight
-            .iter_mut()
-            .filter(|(_, batch)| batch.sent_at + self.resend_after <= now);
+        let unacknowledged = self.in_flight.iter_mut();
+        let overdue = unacknowledged.filter(|(_, batch)| batch.sent_at + self.resend_after <= now);
         for (after, batch) in overdue {
             // Records can only leave a version interval. A record that grows gets a newer version, so it is sent in any case.
             let whole = ReadOptions {

@@ -28,10 +28,8 @@ impl LeaseTicket {
         let RequestContext { limiter, table, .. } = request;
         let counters = limiter.counters();
         let is_own = |charge: &Charge| {
-            table
-                .rules
-                .get(charge.rule)
-                .is_some_and(|rule| !weir_rules::has_service_key(rule))
+            let rule = table.rules.get(charge.rule);
+            rule.is_some_and(|rule| !weir_rules::has_service_key(rule))
         };
         let own: SmallVec<[Charge; 2]> = request.charges.iter().copied().filter(is_own).collect();
         let checks = table.window_checks(&own, counters.lead());
@@ -50,11 +48,8 @@ impl LeaseTicket {
             let Some(handle) = &mut self.handle else {
                 return Poll::Ready(None);
             };
-            if rows
-                .iter()
-                .zip(unused)
-                .all(|(shortfall, unused)| handle.is_covered(shortfall, unused))
-            {
+            let mut leases = rows.iter().zip(unused);
+            if leases.all(|(shortfall, unused)| handle.is_covered(shortfall, unused)) {
                 return Poll::Ready(None);
             }
             let decision = request.peek_windows();
@@ -79,10 +74,8 @@ impl RequestContext<'_> {
     pub(super) fn needs_leases_before_pool(self, charge: &Charge, pool: PoolEntry) -> bool {
         // The sizes give all nodes the same order, unlike the remaining hits.
         let is_window_smaller = || {
-            self.peek_windows()
-                .windows
-                .iter()
-                .any(|state| state.limit < pool.shape.capacity)
+            let windows = self.peek_windows().windows;
+            windows.iter().any(|state| state.limit < pool.shape.capacity)
         };
         // A window that denies a single hit has no room for other requests either.
         pool.has_shared_key || pool.cost(charge) > 1 && is_window_smaller()

@@ -186,16 +186,14 @@ impl Limiter {
             },
             waker: Waker::noop(),
         };
-        let (mut state, mut plan) = (
-            AdmissionState::new(Decision::undecided(), None),
-            PoolPlan::default(),
-        );
-        let last = StageRunner {
+        let mut state = AdmissionState::new(Decision::undecided(), None);
+        let mut plan = PoolPlan::default();
+        let runner = StageRunner {
             state: &mut state,
             plan: &mut plan,
             request,
-        }
-        .run(AdmissionStage::Start);
+        };
+        let last = runner.run(AdmissionStage::Start);
         debug_assert!(matches!(last, AdmissionStage::Done(_)), "it has no wait limits");
         if state.wakes_replication {
             state.decision.due = state.decision.due.max(SyncAction::Wake);

@@ -75,19 +75,13 @@ impl StageRunner<'_> {
             }
             let (charge, queue) = (*charge, self.with_remaining_wait(extra.queue));
             let pools = extra.pools_of(counters, charge.key, now);
-            self.plan
-                .pools
-                .extend(pools.map(|pool| PlannedPool { charge, pool, queue }));
+            let planned = pools.map(|pool| PlannedPool { charge, pool, queue });
+            self.plan.pools.extend(planned);
             let has_windows = !table.windows(charge.rule).is_empty();
             let uses_queue =
                 has_windows && queue.is_some() || self.with_remaining_wait(extra.response_queue).is_some();
-            if uses_queue
-                && extra
-                    .queue_head_id(charge.key)
-                    .status(counters, 1, now)
-                    .slots_used
-                    > 0
-            {
+            let queue_head = || extra.queue_head_id(charge.key);
+            if uses_queue && queue_head().status(counters, 1, now).slots_used > 0 {
                 busy = busy.or(Some(charge));
             }
         }
@@ -96,13 +90,8 @@ impl StageRunner<'_> {
         // tokens while they wait and start at once. All requests take slots in the same order.
         self.plan.pools.sort_by_key(|PlannedPool { pool, queue, .. }| {
             let is_paced = queue.is_some() && pool.shape.is_bucket();
-            (
-                pool.has_shared_key,
-                queue.is_none(),
-                is_paced,
-                pool.shape.capacity,
-                pool.stable_id,
-            )
+            let size_order = (pool.shape.capacity, pool.stable_id);
+            (pool.has_shared_key, queue.is_none(), is_paced, size_order)
         });
         busy.map_or(Continue(AdmissionStage::TryLimits), |charge| {
             self.join_queue(charge)
@@ -126,11 +115,8 @@ impl StageRunner<'_> {
     fn with_remaining_wait(&self, queue: Option<QueueLimit>) -> Option<QueueLimit> {
         let queue = queue.filter(|_| self.state.wait_limits().has_queues)?;
         let waited = self.request.now.monotonic - self.plan.started_at;
-        let wait = queue.wait_max.saturating_sub(waited);
-        (!wait.is_zero()).then_some(QueueLimit {
-            wait_max: wait,
-            ..queue
-        })
+        let wait_max = queue.wait_max.saturating_sub(waited);
+        (!wait_max.is_zero()).then_some(QueueLimit { wait_max, ..queue })
     }
 
     /// Enters the queue for the windows of the rule of `charge`.
@@ -138,11 +124,8 @@ impl StageRunner<'_> {
         let RequestContext { limiter, now, .. } = self.request;
         self.plan.queue_head_claim = None;
         let joined = self.longest_queue_of(charge.rule).and_then(|queue| {
-            let head = self
-                .request
-                .table
-                .extra_limits(charge.rule)?
-                .queue_head_id(charge.key);
+            let extra = self.request.table.extra_limits(charge.rule)?;
+            let head = extra.queue_head_id(charge.key);
             let behind_first = WaitPolicy::InQueue(QueueLimit {
                 requests_max: queue.requests_max - 1,
                 ..queue
@@ -271,10 +254,8 @@ impl StageRunner<'_> {
     fn poll_pool(&mut self, mut claim: PoolRequest, mut until: Duration, mut is_queued: bool) -> NextStage {
         let RequestContext { limiter, now, .. } = self.request;
         let PlannedPool { charge, pool, .. } = self.plan.pools[self.plan.granted_states.len()];
-        if self
-            .current_pool(&charge, pool)
-            .is_some_and(|it| it.id != pool.id)
-        {
+        let current = self.current_pool(&charge, pool);
+        if current.is_some_and(|it| it.id != pool.id) {
             // The bucket has been reconfigured in other units.
             drop(claim);
             return self.claim_next_pool();
@@ -374,12 +355,8 @@ impl StageRunner<'_> {
         self.state.wakes_replication |= self.plan.permit.release();
         self.plan.granted_states.clear();
         self.plan.lease_ticket = None;
-        if self
-            .plan
-            .queue_head_claim
-            .as_ref()
-            .is_none_or(|head| head.0 != charge.rule)
-        {
+        let head = self.plan.queue_head_claim.as_ref();
+        if head.is_none_or(|head| head.0 != charge.rule) {
             return self.join_queue(charge);
         }
         self.state.waited.in_rule_queue = true;

@@ -88,12 +88,9 @@ impl WindowWait {
                     WaitStep::End(AdmissionEnd::TimedOut)
                 }
             };
+            let handle = self.queue_entry.as_ref().map(|(_, handle)| handle);
             match next {
-                WaitStep::Decide => decide(
-                    state,
-                    request,
-                    self.queue_entry.as_ref().map(|(_, handle)| handle),
-                ),
+                WaitStep::Decide => decide(state, request, handle),
                 WaitStep::Sleep => return Poll::Pending,
                 WaitStep::End(end) => return Poll::Ready(end),
             }
@@ -130,10 +127,8 @@ impl WindowWait {
             self.lease_deadline = Some(later);
             return WaitStep::Decide;
         }
-        if let Some((AwaitedResource::Lease, handle)) = self
-            .queue_entry
-            .as_ref()
-            .filter(|_| state.has_full_lease_wait(limiter))
+        let queued = self.queue_entry.as_ref();
+        if let Some((AwaitedResource::Lease, handle)) = queued.filter(|_| state.has_full_lease_wait(limiter))
         {
             let (counters, queues) = (limiter.counters(), limiter.waiting());
             for shortfall in &state.decision.short {

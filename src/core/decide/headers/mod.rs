@@ -95,18 +95,14 @@ impl HeaderNames {
     }
 
     fn for_period(&self, period: Period) -> Option<&WindowHeaderNames> {
-        self.windows
-            .iter()
-            .find(|(known, _)| *known == period)
-            .map(|(_, names)| names)
+        let found = self.windows.iter().find(|(known, _)| *known == period);
+        found.map(|(_, names)| names)
     }
 
     /// Returns the style of the rule at `index`, or `default` if it sets none.
     fn style(&self, index: usize, default: HeaderStyle) -> HeaderStyle {
-        self.rules
-            .get(index)
-            .and_then(|(_, style)| *style)
-            .unwrap_or(default)
+        let style = self.rules.get(index).and_then(|(_, style)| *style);
+        style.unwrap_or(default)
     }
 
     /// Returns the name of the rule at `index`.

@@ -123,10 +123,8 @@ impl Limiter {
             )
         });
         let bans = charges.iter().filter_map(|charge| {
-            table
-                .extra_limits(charge.rule)?
-                .ban_registers(&self.counters, charge.key)?
-                .banned_until(now)
+            let extra = table.extra_limits(charge.rule)?;
+            extra.ban_registers(&self.counters, charge.key)?.banned_until(now)
         });
         let waits = buckets.chain(bans).map(|at| seconds_until(at, now));
         let longest = waits
@@ -194,10 +192,8 @@ impl Limiter {
     #[must_use]
     pub fn banned_until(&self, index: usize, key: KeyHash, now: UnixMillis) -> Option<UnixMillis> {
         let table = self.table.load();
-        table
-            .extra_limits(index)?
-            .ban_registers(&self.counters, key)?
-            .banned_until(now)
+        let extra = table.extra_limits(index)?;
+        extra.ban_registers(&self.counters, key)?.banned_until(now)
     }
 
     /// Lifts the ban of `key` under the rule at `index`, and forgets its denials. Returns whether it was banned. The caller
@@ -216,10 +212,8 @@ impl Limiter {
             return false;
         };
         registers.lift_bans(now);
-        let denials = ban
-            .denial_window
-            .id
-            .resets_of(key, ban.denial_window.period.window_at(now));
+        let denial_period = ban.denial_window.period.window_at(now);
+        let denials = ban.denial_window.id.resets_of(key, denial_period);
         // With too many resets the ban is still lifted, and the next denial in this window renews it.
         let _ = self.counters.record_resets(&[denials], now);
         registers.banned_until(now).is_none()

@@ -105,18 +105,14 @@ impl Limiter {
         let mut source = self.lock_rule_inputs();
         let table = next(&mut source, &self.table.load());
         let invalidates_leases = table.invalidates_leases(&self.table.load());
-        let shapes: HashMap<_, _> = table
-            .all_extra_limits()
-            .flat_map(|(_, extra)| extra.pool_limits())
-            .collect();
+        let extras = table.all_extra_limits();
+        let shapes: HashMap<_, _> = extras.flat_map(|(_, extra)| extra.pool_limits()).collect();
         self.counters.set_schedules(table.schedules());
         self.counters.client_store().configure(table.family_ids());
         let (pools, now) = (self.counters.pools(), self.counters.last_time());
         let previous = self.table.load_full();
-        let previous: HashMap<_, _> = previous
-            .all_extra_limits()
-            .map(|(_, extra)| (extra.queue_id(), extra))
-            .collect();
+        let previous = previous.all_extra_limits();
+        let previous: HashMap<_, _> = previous.map(|(_, extra)| (extra.queue_id(), extra)).collect();
         for (_, extra) in table.all_extra_limits() {
             let previous = previous
                 .get(&extra.queue_id())

@@ -104,10 +104,8 @@ impl Limiter {
             entry.schedule.at(window.start).mode == SyncMode::Gossip
         };
         charges.into_iter().any(|charge| {
-            let mut pools = table
-                .extra_limits(charge.rule)
-                .into_iter()
-                .flat_map(ExtraLimits::pool_limits);
+            let extra = table.extra_limits(charge.rule);
+            let mut pools = extra.into_iter().flat_map(ExtraLimits::pool_limits);
             table.windows(charge.rule).iter().any(is_gossip)
                 || pools.any(|(_, limit)| limit.mode == SyncMode::Gossip)
         })
@@ -181,10 +179,9 @@ impl Limiter {
             let group = self.counters.find_group(entry.id, entry.period.window_at(now));
             group.map_or(0, |group| group.len())
         };
-        let sizes = table
-            .rules
-            .iter()
-            .map(|(index, rule)| (table.windows(index).iter().map(rows).sum::<u32>(), &rule.name));
+        let indexed = table.rules.iter();
+        let sizes =
+            indexed.map(|(index, rule)| (table.windows(index).iter().map(rows).sum::<u32>(), &rule.name));
         let (rows, name) = sizes.max()?;
         (rows >= self.counters.capacity() / 10).then(|| name.clone())
     }

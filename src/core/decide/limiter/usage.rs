@@ -208,10 +208,8 @@ impl Limiter {
     pub fn settle_in_full(&self, charges: &[Charge], decision: &mut Decision, now: UnixMillis) {
         let table = self.table.load();
         let is_held = |charge: &Charge| {
-            table
-                .rules
-                .get(charge.rule)
-                .is_some_and(|rule| rule.options.hits.is_known_later())
+            let rule = table.rules.get(charge.rule);
+            rule.is_some_and(|rule| rule.options.hits.is_known_later())
         };
         let held: SmallVec<[Charge; 2]> = charges.iter().copied().filter(is_held).collect();
         if !held.is_empty() {

@@ -41,10 +41,10 @@ impl Limiter {
         now: UnixMillis,
     ) -> Option<UnixMillis> {
         let checks = table.window_checks(charges, LeaseScope::FREE);
-        checks
+        let times = checks
             .iter()
-            .filter_map(|check| fits_at(check, &self.counters, now))
-            .max()
+            .filter_map(|check| fits_at(check, &self.counters, now));
+        times.max()
     }
 
     /// Returns the rule table for a request that has waited since `first` was active. After two changes of the rules, an index

@@ -23,12 +23,8 @@ impl Rules {
         let mut slots: Vec<Option<Rule>> = vec![None; self.0.len()];
         let mut added = Vec::new();
         for rule in rules {
-            let same = |previous: &Option<Rule>| {
-                previous
-                    .as_ref()
-                    .is_some_and(|previous| is_same_rule(previous, &rule))
-            };
-            match self.0.iter().position(same) {
+            let is_same = |previous: &Rule| is_same_rule(previous, &rule);
+            match self.0.iter().position(|slot| slot.as_ref().is_some_and(is_same)) {
                 Some(index) => slots[index] = Some(rule),
                 None => added.push(rule),
             }

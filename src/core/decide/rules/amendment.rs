@@ -27,10 +27,8 @@ pub(crate) struct ChangeTimes {
 impl ChangeTimes {
     /// Returns when the change takes effect for the windows of `id`.
     pub(crate) fn for_window(&self, id: RuleId) -> PolicyStart {
-        self.amended_starts
-            .get(&id)
-            .copied()
-            .unwrap_or(PolicyStart::at(self.default_from))
+        let amended = self.amended_starts.get(&id).copied();
+        amended.unwrap_or(PolicyStart::at(self.default_from))
     }
 }
 
@@ -55,16 +53,12 @@ impl RuleInputs {
         let rules = self.rules();
         // A reload does not turn a pending amendment into an agreed one.
         let pending = self.change_times(&rules).filter(|(_, start)| !start.is_agreed);
-        let amended = pending
-            .map(|(id, start)| (id, PolicyStart { from, ..start }))
-            .collect();
-        (
-            rules,
-            ChangeTimes {
-                amended_starts: amended,
-                default_from: from,
-            },
-        )
+        let amended = pending.map(|(id, start)| (id, PolicyStart { from, ..start }));
+        let times = ChangeTimes {
+            amended_starts: amended.collect(),
+            default_from: from,
+        };
+        (rules, times)
     }
 
     /// Replaces all amendments, and returns the rules to activate.
@@ -73,18 +67,12 @@ impl RuleInputs {
         self.amendments = amendments;
         let rules = self.rules();
         // Both added and removed windows.
-        let amended = self
-            .change_times(&previous)
-            .chain(self.change_times(&rules))
-            .collect();
-        let from = UnixMillis(0);
-        (
-            rules,
-            ChangeTimes {
-                amended_starts: amended,
-                default_from: from,
-            },
-        )
+        let amended = self.change_times(&previous).chain(self.change_times(&rules));
+        let times = ChangeTimes {
+            amended_starts: amended.collect(),
+            default_from: UnixMillis(0),
+        };
+        (rules, times)
     }
 
     /// Returns the windows that were set at runtime, by rule name.

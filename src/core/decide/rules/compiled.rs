@@ -254,11 +254,8 @@ impl RuleTable {
     /// Returns the window of a rule that has no other limit.
     #[inline]
     pub(crate) fn single_window(&self, rule: usize) -> Option<&WindowEntry> {
-        self.entries
-            .get(rule)
-            .filter(|entry| entry.is_single_window)?
-            .windows
-            .first()
+        let entry = self.entries.get(rule);
+        entry.filter(|entry| entry.is_single_window)?.windows.first()
     }
 
     /// Returns the limits of a rule besides its windows.
@@ -348,10 +345,8 @@ impl RuleTable {
     }
 
     pub(crate) fn schedules(&self) -> HashMap<RuleId, Schedule> {
-        let mut schedules: HashMap<_, _> = self
-            .all_extra_limits()
-            .flat_map(|(_, extra)| extra.schedules())
-            .collect();
+        let extras = self.all_extra_limits();
+        let mut schedules: HashMap<_, _> = extras.flat_map(|(_, extra)| extra.schedules()).collect();
         for entry in self.all_windows() {
             schedules.insert(entry.id, entry.schedule.clone());
             let mut add = |kind, role| {

@@ -160,10 +160,8 @@ impl ExtraLimits {
 
     /// Returns the schedules of the companion rows, which determine whether those are replicated.
     pub(crate) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
-        let levels = self
-            .pools
-            .iter()
-            .map(|pool| (pool.id, CompanionKind::BucketLevel));
+        let pool_entries = self.pools.iter();
+        let levels = pool_entries.map(|pool| (pool.id, CompanionKind::BucketLevel));
         let bans = self.ban.iter();
         let bans = bans.flat_map(|ban| {
             [CompanionKind::Denials, CompanionKind::Ban, CompanionKind::Unban].map(|kind| (ban.id, kind))

@@ -30,10 +30,8 @@ pub(crate) struct LeaseDemand {
 
 /// Deducts the cost of `waiter` from the `unused` hits of a lease, and returns whether it fits.
 fn try_deduct(unused: &mut u64, waiter: &Waiter) -> bool {
-    unused
-        .checked_sub(waiter.hits)
-        .map(|rest| *unused = rest)
-        .is_some()
+    let rest = unused.checked_sub(waiter.hits);
+    rest.map(|rest| *unused = rest).is_some()
 }
 
 impl WaitQueues {
@@ -50,11 +48,8 @@ impl WaitQueues {
 
     /// Queues a request that needs leases, and may still be denied by another limit.
     pub(crate) fn enter_tentative(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
-        self.enqueue(
-            shortfall,
-            QueuesRef::Shared(Arc::clone(self)),
-            WaitKind::TentativeLease,
-        )
+        let queues = QueuesRef::Shared(Arc::clone(self));
+        self.enqueue(shortfall, queues, WaitKind::TentativeLease)
     }
 
     /// Denies the requests that wait for `row`, except for the first and those that fit within `hits` together with it.

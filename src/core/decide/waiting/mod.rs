@@ -233,10 +233,8 @@ impl WaitQueues {
             is_retrying: false,
         };
         let is_alone = shortfall.len() == 1 && kind != WaitKind::TentativeLease;
-        if shortfall
-            .iter()
-            .all(|shortfall| handle.push_to_row(*shortfall, is_alone, kind.row_waiters_max()))
-        {
+        let mut rows = shortfall.iter();
+        if rows.all(|shortfall| handle.push_to_row(*shortfall, is_alone, kind.row_waiters_max())) {
             return Some(handle);
         }
         self.rejected_requests.fetch_add(1, Relaxed);
@@ -311,10 +309,8 @@ impl WaitQueues {
             let earlier = queue.waiters.partition_point(|waiter| waiter.sequence < from);
             earlier.saturating_sub(ROW_WAITERS_MAX)
         });
-        let mut later = shard
-            .get(&row)
-            .into_iter()
-            .flat_map(|queue| queue.waiters.range(earlier..));
+        let queue = shard.get(&row).into_iter();
+        let mut later = queue.flat_map(|queue| queue.waiters.range(earlier..));
         if let Some(first) = later.find(|waiter| waiter.sequence >= from && is_eligible(waiter)) {
             first.signal.signal_retry(&mut wakers);
         }
@@ -369,9 +365,8 @@ impl WaitHandle<'_> {
     /// Returns whether the request waits for exactly these rows.
     #[must_use]
     pub fn is_for(&self, shortfall: &[Shortfall]) -> bool {
-        self.rows
-            .iter()
-            .eq(shortfall.iter().map(|shortfall| &shortfall.row))
+        let rows = shortfall.iter().map(|shortfall| &shortfall.row);
+        self.rows.iter().eq(rows)
     }
 
     /// Returns whether the request is the first in the queue of any of its rows. Later requests need not ask for the same

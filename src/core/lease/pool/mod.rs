@@ -191,10 +191,7 @@ impl Pools {
 
     /// Records that a bucket moves from one ID to another. Returns whether the new ID was used before.
     pub(crate) fn replace_id(&self, from: RuleId, to: RuleId) -> bool {
-        let mut former_ids = self
-            .former_bucket_ids
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut former_ids = lock(&self.former_bucket_ids);
         former_ids.insert(from);
         former_ids.remove(&to)
     }
@@ -221,11 +218,7 @@ impl Pools {
 
     /// Returns the pools to report to their arbiters, sorted by key: the nonurgent ones if `is_tick`, else the urgent ones.
     pub(crate) fn take_pools_to_report(&self, is_tick: bool) -> Vec<PoolKey> {
-        let list = if is_tick {
-            &self.tick_reports
-        } else {
-            &self.urgent_reports
-        };
+        let list = self.report_queue(!is_tick);
         let mut keys: Vec<_> = (0..list.len()).filter_map(|_| list.pop()).collect();
         keys.sort_unstable();
         keys.dedup();
@@ -279,12 +272,7 @@ impl Pools {
         let is_urgent = urgency == ReportUrgency::Now;
         if urgency > entry.queued_urgency {
             entry.queued_urgency = urgency;
-            if is_urgent {
-                &self.urgent_reports
-            } else {
-                &self.tick_reports
-            }
-            .push(key);
+            self.report_queue(is_urgent).push(key);
         }
         // A dropped request may have queued the pool without waking the gossip thread.
         is_urgent
@@ -333,6 +321,14 @@ impl Pools {
     fn shard(&self, key: PoolKey) -> MutexGuard<'_, Shard> {
         lock(&self.shards[key.key.0 as usize % SHARDS])
     }
+
+    fn report_queue(&self, is_urgent: bool) -> &SegQueue<PoolKey> {
+        if is_urgent {
+            &self.urgent_reports
+        } else {
+            &self.tick_reports
+        }
+    }
 }
 
 impl ShardEntry {
@@ -355,7 +351,7 @@ impl Shard {
     }
 }
 
-fn lock(shard: &Mutex<Shard>) -> MutexGuard<'_, Shard> {
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // No update panics halfway.
-    shard.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -339,9 +339,8 @@ impl Permit {
     /// Releases the slots. Returns whether replication must be woken, because other nodes wait for them. Otherwise they
     /// learn of it with the next tick.
     pub fn release(&mut self) -> bool {
-        self.0
-            .drain(..)
-            .fold(false, |wakes, mut request| request.finish(false) | wakes)
+        let requests = self.0.drain(..);
+        requests.fold(false, |wakes, mut request| request.finish(false) | wakes)
     }
 
     pub(crate) fn push(&mut self, request: PoolRequest) {

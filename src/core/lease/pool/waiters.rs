@@ -190,8 +190,7 @@ impl Waiters {
     }
 
     fn position(&self, ticket: u64) -> Option<usize> {
-        self.waiting
-            .binary_search_by_key(&ticket, |waiter| waiter.ticket)
-            .ok()
+        let found = self.waiting.binary_search_by_key(&ticket, |waiter| waiter.ticket);
+        found.ok()
     }
 }

@@ -101,9 +101,8 @@ impl WindowLeases {
         else {
             if let GrantStatus::Recall { .. } = grant.status {
                 // The rule is unknown here or in another mode, so no request uses a lease.
-                let count = row
-                    .and_then(|row| cx.counters.view(row))
-                    .map_or(0, |view| view.own);
+                let view = row.and_then(|row| cx.counters.view(row));
+                let count = view.map_or(0, |view| view.own);
                 let usage = LeaseUsage {
                     effective_limit: 0,
                     count,
@@ -152,14 +151,8 @@ impl WindowLeases {
         };
         cx.counters.waiting().remain(row, leased.remaining());
         let usage = usage_of(cx.counters, row, &leased);
-        let ceiling = leased.lease.ceiling;
-        let is_low = size::needs_renewal(
-            usage.count,
-            ceiling,
-            leased.total(),
-            leased.effective_limit,
-            nodes,
-        );
+        let (ceiling, limit) = (leased.lease.ceiling, leased.effective_limit);
+        let is_low = size::needs_renewal(usage.count, ceiling, leased.total(), limit, nodes);
         let has_waiters = usage.demand.covered_hits + usage.demand.uncovered_hits > 0;
         if !(has_waiters || is_recall || is_low && trigger == ReviewCause::Hits) {
             if trigger == ReviewCause::Retry
@@ -266,14 +259,8 @@ impl WindowLeases {
         let cutoff = cx.now.monotonic.saturating_sub(cx.peers.timeout());
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
             if let Some(leased) = cx.counters.leased_row(row, cx.now.wall) {
-                let ceiling = ceiling_without_ledger(cx.counters, &leased);
-                cx.counters.set_lease(
-                    row,
-                    Lease {
-                        ceiling,
-                        peer_hits: 0,
-                    },
-                );
+                let (ceiling, peer_hits) = (ceiling_without_ledger(cx.counters, &leased), 0);
+                cx.counters.set_lease(row, Lease { ceiling, peer_hits });
             }
         }
     }

@@ -168,10 +168,8 @@ impl Ledger {
         if self.waiting_nodes.is_empty() {
             targets.clear();
         }
-        let waiting = self
-            .waiting_nodes
-            .iter()
-            .filter_map(|(node, _)| self.entry(*node));
+        let waiting = self.waiting_nodes.iter();
+        let waiting = waiting.filter_map(|(node, _)| self.entry(*node));
         let uncovered = waiting.filter(|entry| entry.unmet_hits() > 0);
         let first = uncovered.map(Holder::priority).min();
         for (node, is_repeated) in self.track_recalls(&targets, keep, cluster, now) {
@@ -279,9 +277,8 @@ impl Ledger {
         for &node in targets {
             let sent = earlier.binary_search_by_key(&node, |recall| recall.node).ok();
             // An earlier recall with at most twice this `keep` is still enough to remove the node from the recall targets.
-            let sent = sent
-                .map(|at| earlier[at])
-                .filter(|recall| recall.hits_to_keep <= 2 * keep);
+            let sent = sent.map(|at| earlier[at]);
+            let sent = sent.filter(|recall| recall.hits_to_keep <= 2 * keep);
             self.recalls
                 .push(sent.filter(|recall| now < recall.retry_at).unwrap_or_else(|| {
                     to_send.push((node, sent.is_some()));
@@ -321,12 +318,10 @@ impl Ledger {
         let counted = self.counts.iter().map(|dot| *dot.actor);
         let holders = self.entries.iter().map(|entry| entry.node);
         let uncounted = holders.filter(|node| self.counts.get(node) == 0);
-        let unreachable = counted
-            .chain(uncounted)
-            .filter(|node| cluster.reachable.binary_search(node).is_err());
-        let balances = unreachable
-            .chain(cluster.reachable.iter().copied())
-            .map(|node| self.balance(node, cluster, now));
+        let known = counted.chain(uncounted);
+        let unreachable = known.filter(|node| cluster.reachable.binary_search(node).is_err());
+        let nodes = unreachable.chain(cluster.reachable.iter().copied());
+        let balances = nodes.map(|node| self.balance(node, cluster, now));
         // At most 32,768 replicas with 42 bits each.
         balances.fold(HitTotals::default(), |total, one| HitTotals {
             leased: total.leased + one.leased,
@@ -383,17 +378,12 @@ impl Holder {
 
     /// Returns the part of `available` hits that the uncovered requests are certain to use.
     fn usable_hits(&self, available: u64) -> u64 {
-        let LeaseReport {
-            next_cost,
-            has_mixed_costs,
-            covered,
-            ..
-        } = self.report.val;
+        let (report, next_cost) = (&self.report.val, self.report.val.next_cost);
         if available >= self.unmet_hits() {
             self.unmet_hits()
-        } else if !has_mixed_costs {
+        } else if !report.has_mixed_costs {
             available - available % next_cost.max(1)
-        } else if self.covered_count == covered && available >= next_cost {
+        } else if self.covered_count == report.covered && available >= next_cost {
             // Only the cost of the first request is known.
             next_cost
         } else {

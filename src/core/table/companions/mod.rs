@@ -221,10 +221,8 @@ impl CounterTable {
 
     /// Returns whether the value of `row` is the maximum of the replicas' counts.
     pub(crate) fn is_register(&self, row: RowRef) -> bool {
-        let kind = self
-            .rows
-            .group_of(row)
-            .and_then(|group| group.rule.companion_kind());
+        let row_group = self.rows.group_of(row);
+        let kind = row_group.and_then(|group| group.rule.companion_kind());
         kind.is_some_and(CompanionKind::is_max_register)
     }
 

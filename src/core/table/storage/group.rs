@@ -246,10 +246,8 @@ impl Groups {
 
     pub(crate) fn find(&self, rule: RuleId, window: Window) -> Option<Arc<Group>> {
         let shard = self.shard(rule).load();
-        shard
-            .get(&(rule, window))
-            .filter(|group| !group.is_closed())
-            .cloned()
+        let group = shard.get(&(rule, window));
+        group.filter(|group| !group.is_closed()).cloned()
     }
 
     /// Returns the group of `rule` and `window`, creating it with the given expiry if necessary. Expired groups without rows in
@@ -307,10 +305,8 @@ impl Groups {
             return;
         }
         let _ = self.edit_shard(shard, |current| {
-            let (gone, kept): (Shard, Shard) = current
-                .iter()
-                .map(|(key, group)| (*key, Arc::clone(group)))
-                .partition(|(_, group)| is_expired(group));
+            let entries = current.iter().map(|(key, group)| (*key, Arc::clone(group)));
+            let (gone, kept): (Shard, Shard) = entries.partition(|(_, group)| is_expired(group));
             Ok((kept, gone.into_values().collect::<Vec<_>>()))
         });
     }
@@ -355,10 +351,8 @@ impl Groups {
         // yet.
         loop {
             let fresh = |next: u32| (next < GROUPS_MAX).then(|| next + 1);
-            let index = self
-                .free_indices
-                .pop()
-                .or_else(|| self.next_index.fetch_update(AcqRel, Acquire, fresh).ok());
+            let reused = self.free_indices.pop();
+            let index = reused.or_else(|| self.next_index.fetch_update(AcqRel, Acquire, fresh).ok());
             if index.is_some() {
                 return index;
             }

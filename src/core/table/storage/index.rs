@@ -167,10 +167,8 @@ impl Index {
         const VACANT_MIN: usize = 2;
         let mut vacant = pair.buckets.map(|bucket| {
             let entries = self.buckets[bucket].entries.iter();
-            let mut ways = entries
-                .enumerate()
-                .filter(|(_, e)| e.load(SeqCst) == 0)
-                .map(|(way, _)| way);
+            let vacant = entries.enumerate().filter(|(_, e)| e.load(SeqCst) == 0);
+            let mut ways = vacant.map(|(way, _)| way);
             let first = ways.next();
             (
                 first.map(|way| EntryPosition {

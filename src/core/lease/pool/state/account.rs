@@ -48,9 +48,8 @@ impl PoolAccount {
 
     /// Takes back slots that requests have released. Returns false if they go to the arbiter instead.
     pub(super) fn release(&mut self, slots: u64) -> bool {
-        self.unused = self
-            .unused
-            .saturating_add(if self.may_keep_unused { slots } else { 0 });
+        let kept = if self.may_keep_unused { slots } else { 0 };
+        self.unused = self.unused.saturating_add(kept);
         self.may_keep_unused
     }
 }
@@ -94,9 +93,8 @@ impl Pool {
     }
 
     fn is_acknowledged(&self) -> bool {
-        self.account
-            .as_ref()
-            .is_none_or(|account| account.acknowledged_serial >= account.sent_serial)
+        let account = self.account.as_ref();
+        account.is_none_or(|account| account.acknowledged_serial >= account.sent_serial)
     }
 
     /// Returns the delay before asking to return to the implicit lease, or `None` while the pool is in use.
@@ -129,12 +127,8 @@ impl Pool {
             account.term = serial;
         }
         account.sent_serial = serial;
-        let (term, round, unused, granted) = (
-            account.term,
-            account.recall_round,
-            account.unused,
-            account.granted,
-        );
+        let (term, round) = (account.term, account.recall_round);
+        let (unused, granted) = (account.unused, account.granted);
         self.report_urgency = ReportUrgency::Never;
         PoolReport {
             shape: self.shape,
@@ -204,19 +198,13 @@ impl Pool {
         if is_bucket && is_newest {
             // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
             let returned = self.waiters.cost() * u64::from(self.waiters.has_mixed_costs());
-            let uncharged = self
-                .spent()
-                .wrapping_sub(self.charged_tokens)
-                .max(0)
-                .cast_unsigned()
-                + returned;
-            let others = grant
-                .used_by_others
-                .saturating_sub(self.shape.refill_nanos(uncharged));
+            let outstanding = self.spent().wrapping_sub(self.charged_tokens);
+            let uncharged = outstanding.max(0).cast_unsigned() + returned;
+            let own_nanos = self.shape.refill_nanos(uncharged);
+            let others = grant.used_by_others.saturating_sub(own_nanos);
             self.balance
                 .replace(self.shape, [grant.nanos_to_full, others], now);
-            self.balance
-                .charge(self.shape, self.spent().wrapping_sub(self.charged_tokens));
+            self.balance.charge(self.shape, outstanding);
             // The answer to an earlier report can be for a longer queue.
             has_denied |= self.deny_late_waiters(Duration::from_nanos(others) * u32::from(is_latest), now);
         }
@@ -231,11 +219,8 @@ impl Pool {
         if self.waiters.len() > 0 && (has_new_head || has_denied || grant.denied_before > 0) {
             self.schedule_report(ReportUrgency::Now);
         }
-        if self
-            .account
-            .as_ref()
-            .is_some_and(|account| !account.may_keep_unused)
-        {
+        let account = self.account.as_ref();
+        if account.is_some_and(|account| !account.may_keep_unused) {
             self.cap_unused_lease(0);
         }
         if is_closed && self.report_urgency == ReportUrgency::Never && !self.is_in_use() {

@@ -329,9 +329,8 @@ impl Pool {
         } else {
             0
         };
-        self.shape
-            .capacity
-            .saturating_sub(self.slots_used().saturating_add(others))
+        let used = self.slots_used().saturating_add(others);
+        self.shape.capacity.saturating_sub(used)
     }
 
     /// Returns the time until the bucket has `cost` tokens after serving the waiting requests.
