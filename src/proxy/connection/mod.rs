@@ -176,10 +176,8 @@ impl Connection {
     /// Wakes the connection's task, unless it is the task that `cx` belongs to.
     pub(super) fn wake_unless_current(&self, cx: &Context<'_>) {
         let waker = self.waker.borrow();
-        waker
-            .iter()
-            .filter(|waker| !waker.will_wake(cx.waker()))
-            .for_each(Waker::wake_by_ref);
+        let others = waker.iter().filter(|waker| !waker.will_wake(cx.waker()));
+        others.for_each(Waker::wake_by_ref);
     }
 
     /// Wakes the connection's task.
@@ -209,10 +207,8 @@ impl Connection {
         if self.is_draining() {
             timeouts.discard_input = timeouts.discard_while_draining;
         }
-        match self
-            .activity
-            .check(&self.io_state, self.in_flight.get(), now, &timeouts)
-        {
+        let in_flight = self.in_flight.get();
+        match self.activity.check(&self.io_state, in_flight, now, &timeouts) {
             // Polling a blocked connection records how much the client has received.
             TimeoutStatus::Active if self.io_state.is_write_blocked() => self.wake(),
             // Its upload window may grow again.
@@ -254,10 +250,8 @@ impl Connection {
         if io_state.is_aborted() {
             return 0;
         }
-        let responses = self
-            .activity
-            .blocked_responses()
-            .max(u32::from(io_state.is_write_blocked()));
+        let writes = u32::from(io_state.is_write_blocked());
+        let responses = self.activity.blocked_responses().max(writes);
         let requests = u32::from(io_state.is_in_body() && !io_state.awaits_body());
         let blocked = u64::from(responses + requests) * BLOCKED_BODY_BYTES + self.upload_bytes.get() as u64;
         match self.in_flight.get() {
@@ -285,9 +279,8 @@ impl Connection {
     /// Prepares an upstream's response headers for the HPACK table of this connection.
     pub(super) fn prepare_for_hpack(&self, headers: &mut HeaderMap) {
         if !self.hpack_indexes_all() {
-            self.recent_header_values
-                .get_or_init(Box::default)
-                .index_only_repeated(headers);
+            let recent = self.recent_header_values.get_or_init(Box::default);
+            recent.index_only_repeated(headers);
         }
         detach_values(headers);
     }

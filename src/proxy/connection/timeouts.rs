@@ -161,11 +161,8 @@ impl ActivityTracker {
     /// Records that a response body starts or stops waiting for the client.
     pub(crate) fn set_body_waiting(&self, is_waiting: bool) {
         let waiting = self.blocked_responses.get();
-        self.blocked_responses.set(if is_waiting {
-            waiting.saturating_add(1)
-        } else {
-            waiting.saturating_sub(1)
-        });
+        let change = if is_waiting { 1 } else { -1 };
+        self.blocked_responses.set(waiting.saturating_add_signed(change));
     }
 
     /// Returns the number of response bodies that wait for the client.
@@ -220,22 +217,18 @@ impl ActivityTracker {
         if !waits || is_blocked != was_blocked {
             self.send_rate.restart(acked);
         }
-        waits
-            && !self
-                .send_rate
-                .is_met(acked, timeouts.send, timeouts.send_bytes_min)
+        let rate = &self.send_rate;
+        waits && !rate.is_met(acked, timeouts.send, timeouts.send_bytes_min)
     }
 
     fn check_activity(&self, io_count: u32, now: u32, timeout: u32) -> TimeoutStatus {
         let (since, before) = self.last_activity.get();
         if io_count != before {
             self.last_activity.set((now, io_count));
-            TimeoutStatus::Active
         } else if now.wrapping_sub(since) > timeout {
-            TimeoutStatus::Expired
-        } else {
-            TimeoutStatus::Active
+            return TimeoutStatus::Expired;
         }
+        TimeoutStatus::Active
     }
 
     fn check_idle(&self, io_state: &ConnectionIo, now: u32, timeouts: &TimeoutTicks) -> TimeoutStatus {
@@ -278,11 +271,8 @@ impl ActivityTracker {
             self.slow_body_ticks.set(0);
             return TimeoutStatus::Active;
         }
-        if !io_state.awaits_body()
-            || self
-                .receive_rate
-                .is_met(bytes, timeouts.body, timeouts.body_bytes_min)
-        {
+        let rate = &self.receive_rate;
+        if !io_state.awaits_body() || rate.is_met(bytes, timeouts.body, timeouts.body_bytes_min) {
             return TimeoutStatus::Active;
         }
         // The body fails once; the connection is closed if it is still open after the grace period.

@@ -92,9 +92,7 @@ impl Worker {
     pub(crate) fn tick(&self, timeouts: &TimeoutTicks) {
         self.tick_clock.advance();
         let connections = self.connections.borrow();
-        connections
-            .values()
-            .for_each(|connection| connection.check_timeouts(timeouts));
+        connections.values().for_each(|it| it.check_timeouts(timeouts));
     }
 
     /// Drains all connections, and waits up to `timeout` for them to close. Returns the number still open.
@@ -189,12 +187,8 @@ impl Worker {
     #[cold]
     fn reload_config(&self) -> Rc<WorkerConfig> {
         let previous = Rc::clone(&self.config.borrow());
-        let plan = Rc::new(WorkerConfig::new(
-            &self.active_config,
-            self.index,
-            &self.tick_clock,
-            &previous.upstreams,
-        ));
+        let (active, ticks) = (&self.active_config, &self.tick_clock);
+        let plan = Rc::new(WorkerConfig::new(active, self.index, ticks, &previous.upstreams));
         plan.shared.apply_memory_budget();
         self.config.replace(Rc::clone(&plan));
         let listeners = WorkerListener::reconcile(&self.listeners.borrow(), &previous, &plan);
@@ -229,11 +223,8 @@ impl Worker {
         let plan = self.config();
         let config = &plan.shared.config().proxy;
         let peer = ClientPeer::new(peer, config);
-        let connection = Rc::new(Connection::new(
-            (Rc::clone(self), Rc::clone(listener)),
-            peer,
-            config.discard_timeout,
-        ));
+        let owners = (Rc::clone(self), Rc::clone(listener));
+        let connection = Rc::new(Connection::new(owners, peer, config.discard_timeout));
         if self.is_draining.get() || listener.is_removed() {
             connection.signal(Signal::Drain);
         }

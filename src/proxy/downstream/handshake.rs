@@ -103,10 +103,8 @@ pub(crate) async fn establish(
             Some(stream)
         }
         Err((failure, error)) => {
-            connection
-                .worker()
-                .metrics_shard()
-                .record_transport_failure(failure);
+            let shard = connection.worker().metrics_shard();
+            shard.record_transport_failure(failure);
             let address = connection.peer().address;
             weir_telemetry::log::debug!(%address, failure = failure.label(), %error, "connection closed before the first HTTP request");
             None

@@ -93,10 +93,8 @@ fn parse_v1(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     let line = line.strip_suffix(b"\r").ok_or(MALFORMED)?;
     let line = std::str::from_utf8(line).map_err(|_| MALFORMED)?;
     let client = v1_client(line).ok_or(MALFORMED)?;
-    Ok(ParseStatus::Complete {
-        client,
-        length: end + 1,
-    })
+    let length = end + 1;
+    Ok(ParseStatus::Complete { client, length })
 }
 
 /// Parses the client's address from a version 1 line. Both the source and the destination must be valid.
@@ -112,18 +110,13 @@ fn v1_client(line: &str) -> Option<Option<SocketAddr>> {
         _ => return None,
     };
     let mut address = || {
-        words
-            .next()?
-            .parse::<IpAddr>()
-            .ok()
-            .filter(|ip| ip.is_ipv4() == is_v4)
+        let address = words.next()?.parse::<IpAddr>().ok();
+        address.filter(|ip| ip.is_ipv4() == is_v4)
     };
     let (source, _) = (address()?, address()?);
     let (port, _) = (v1_port(words.next()?)?, v1_port(words.next()?)?);
-    words
-        .next()
-        .is_none()
-        .then(|| Some(SocketAddr::new(source, port)))
+    let is_complete = words.next().is_none();
+    is_complete.then(|| Some(SocketAddr::new(source, port)))
 }
 
 /// Parses a port: decimal, 0 to 65535, without leading zeros (§2.1).
@@ -153,11 +146,8 @@ fn parse_v2(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
         0x11 if declared < V4_ADDRESS_BYTES => return Err(MALFORMED),
         0x21 if declared < V6_ADDRESS_BYTES => return Err(MALFORMED),
         0x11 | 0x21 => {
-            let client = if family == 0x11 {
-                v4_client(rest)
-            } else {
-                v6_client(rest)
-            };
+            let read_client = if family == 0x11 { v4_client } else { v6_client };
+            let client = read_client(rest);
             if client.is_none() {
                 return Ok(ParseStatus::Partial);
             }
@@ -165,10 +155,8 @@ fn parse_v2(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
         }
         _ => return Err(MALFORMED),
     };
-    Ok(ParseStatus::Complete {
-        client,
-        length: V2_FIXED_BYTES + declared,
-    })
+    let length = V2_FIXED_BYTES + declared;
+    Ok(ParseStatus::Complete { client, length })
 }
 
 /// Parses the client's address from an IPv4 block: source and destination addresses, then their ports.

@@ -98,10 +98,8 @@ impl<'r> OutboundRequest<'r> {
         }
         if let Some(prefix) = target.forwarded_prefix.as_deref() {
             // Only a trusted proxy's value is still there, and it takes precedence.
-            parts
-                .headers
-                .entry(X_FORWARDED_PREFIX)
-                .or_insert_with(|| prefix.clone());
+            let entry = parts.headers.entry(X_FORWARDED_PREFIX);
+            entry.or_insert_with(|| prefix.clone());
         }
         let path = set_caller_headers(target, context.shared().has_auth, &mut parts.headers);
         route.apply_to_request(report.policy_state(), &mut parts.headers);

@@ -90,11 +90,8 @@ impl<'c> RequestReport<'c> {
 
     /// Counts and logs a rejected JWT, even if the request continues as anonymous.
     pub(super) fn record_token_rejection(&mut self, reason: TokenRejection) {
-        self.context
-            .connection
-            .worker()
-            .metrics_shard()
-            .record_jwt_rejection(reason);
+        let shard = self.context.connection.worker().metrics_shard();
+        shard.record_jwt_rejection(reason);
         debug_events::token_rejected(self.context, reason);
         self.token_rejection = Some(reason);
     }

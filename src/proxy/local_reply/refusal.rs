@@ -124,11 +124,8 @@ impl Rejection {
     /// Returns the message for the client: the custom one if there is one, or else the default.
     pub(crate) fn client_message(&self) -> &str {
         match self {
-            Self::IpRestricted {
-                default_message: message,
-                ..
-            }
-            | Self::Llm(_, message) => message,
+            Self::IpRestricted { default_message, .. } => default_message,
+            Self::Llm(_, message) => message,
             Self::RateLimited(response) => &response.message,
             _ => self.default_message(),
         }

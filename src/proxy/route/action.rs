@@ -70,9 +70,7 @@ pub(crate) type UpstreamsByName<'c> = HashMap<&'c str, (usize, &'c UpstreamConfi
 /// Indexes `configs` by name.
 pub(crate) fn index_upstreams(configs: &[UpstreamConfig]) -> UpstreamsByName<'_> {
     let named = configs.iter().enumerate();
-    named
-        .map(|(index, config)| (config.name.as_str(), (index, config)))
-        .collect()
+    named.map(|(at, it)| (it.name.as_str(), (at, it))).collect()
 }
 
 /// The action that a route applies to its requests.
@@ -132,10 +130,8 @@ impl Action {
             }
             Self::Redirect(redirect) => {
                 let url = redirect_location(redirect, matched, request, slashes)?;
-                Ok(RouteOutcome::Respond(Box::new(DirectResponse::redirect(
-                    redirect.status,
-                    url,
-                ))))
+                let response = DirectResponse::redirect(redirect.status, url);
+                Ok(RouteOutcome::Respond(Box::new(response)))
             }
             Self::Respond(prepared) => Ok(RouteOutcome::Respond(Box::new(prepared.response()))),
             Self::Reject(status) => Ok(RouteOutcome::Reject(*status)),
@@ -203,9 +199,8 @@ impl Forwarding {
     /// The value of `X-Forwarded-Prefix` for the normalized `path`, if the route sends one. Boxed to keep requests small.
     pub(crate) fn forwarded_prefix(&self, matched: &PathMatch, path: &str) -> Option<Box<HeaderValue>> {
         let change = self.path_change.as_ref().filter(|_| self.forwarded_prefix)?;
-        HeaderValue::from_str(removed_prefix(change, matched, path)?)
-            .ok()
-            .map(Box::new)
+        let prefix = removed_prefix(change, matched, path)?;
+        HeaderValue::from_str(prefix).ok().map(Box::new)
     }
 
     /// Returns whether forwarding reads, changes or copies any request header other than `Host`.

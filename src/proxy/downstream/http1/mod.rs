@@ -219,10 +219,8 @@ impl Http1Connection {
                 }
                 Poll::Pending => break,
             };
-            let trailers = frame
-                .as_ref()
-                .is_some_and(Frame::is_trailers)
-                .then(|| shared.output.buffer_mut().len());
+            let is_trailers = frame.as_ref().is_some_and(Frame::is_trailers);
+            let trailers = is_trailers.then(|| shared.output.buffer_mut().len());
             let put = encoder.encode(frame, response.body().is_end_stream(), &mut shared.output);
             put.map_err(|_| io::ErrorKind::UnexpectedEof)?;
             if let Some(start) = trailers {

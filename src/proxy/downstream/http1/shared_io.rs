@@ -90,9 +90,8 @@ impl SharedIo {
 
     fn send_continue(&mut self) {
         self.continue_state = ContinueState::Sending;
-        self.output
-            .buffer_mut()
-            .extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
+        let buffer = self.output.buffer_mut();
+        buffer.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
     }
 
     fn begin_body(&mut self, body: BodyReader, expects_100: bool) {
@@ -167,10 +166,8 @@ impl SharedIo {
     /// Wakes the body's reader if the body has failed, because the worker reports a slow body only to the connection's task.
     fn wake_failed_reader(&mut self) {
         let is_broken = self.connection.io_state().violation().is_some();
-        self.reader_waker
-            .take_if(|_| is_broken)
-            .into_iter()
-            .for_each(Waker::wake);
+        let waker = self.reader_waker.take_if(|_| is_broken);
+        waker.into_iter().for_each(Waker::wake);
     }
 
     /// Flushes `100 Continue` and reads ahead while the connection's task waits for response data. Ready when the client has

@@ -38,11 +38,8 @@ impl DeferredCharges {
             return false;
         }
         self.charges.push(charge);
-        if shared
-            .rules
-            .get(charge.rule)
-            .is_some_and(|rule| !rule.options.shadow)
-        {
+        let rule = shared.rules.get(charge.rule);
+        if rule.is_some_and(|rule| !rule.options.shadow) {
             self.windows.extend(decision.windows);
         }
         true
@@ -63,12 +60,8 @@ impl DeferredCharges {
         cost: impl Fn(&Charge) -> u64,
     ) -> SyncAction {
         let (limiter, now, mut action) = (shared.limiter(), wall_clock(), SyncAction::No);
-        for (charge, cost) in self
-            .charges
-            .iter()
-            .map(|charge| (*charge, cost(charge)))
-            .filter(|(_, cost)| *cost > 0)
-        {
+        let costs = self.charges.iter().map(|charge| (*charge, cost(charge)));
+        for (charge, cost) in costs.filter(|(_, cost)| *cost > 0) {
             // A hold that is settled at once, so that the cost reaches the same counter as a held one.
             let held = limiter.adjust(
                 charge.rule,

@@ -167,17 +167,13 @@ impl<'c> RateLimitState<'c> {
             let Some(rule) = rules.get(charge.rule).or_else(|| shared.rules.get(charge.rule)) else {
                 continue;
             };
-            let (route, head) = (
-                plan.route_cost(charge.rule),
-                (request.method(), request.headers()),
-            );
+            let route = plan.route_cost(charge.rule);
+            let head = (request.method(), request.headers());
             let hits = shared.limiter().request_cost((rule, charge), route, head, now);
             let charge = Charge { hits, ..*charge };
             if plan.tracks_clients() && shared.limiter().clients().is_metered(charge.rule) {
-                let cost = rule
-                    .options
-                    .hits
-                    .uncapped_cost(route.unwrap_or(rule.hits), head.0, head.1);
+                let base = route.unwrap_or(rule.hits);
+                let cost = rule.options.hits.uncapped_cost(base, head.0, head.1);
                 let hits = cost.unwrap_or(hits).max(hits);
                 metered.push(Charge { hits, ..charge });
             }
@@ -221,10 +217,8 @@ impl<'c> RateLimitState<'c> {
         let shared = context.shared();
         let meter = |charge: &Charge, reservation: Option<&mut Reservation>| {
             if let Some(charge) = find_by_rule(metered, charge) {
-                shared
-                    .limiter()
-                    .clients()
-                    .record_usage(charge, decision, reservation, now);
+                let clients = shared.limiter().clients();
+                clients.record_usage(charge, decision, reservation, now);
             }
         };
         let reserve = |charges: &[Charge]| {
@@ -239,9 +233,8 @@ impl<'c> RateLimitState<'c> {
         for charge in charges {
             if shared.metering.reads_usage(charge.rule) {
                 let new = || Box::new(Meter::new(&shared.metering, context.connection.worker().index()));
-                self.usage_meter
-                    .get_or_insert_with(new)
-                    .add_hold(charge, reserve(&[*charge]));
+                let usage_meter = self.usage_meter.get_or_insert_with(new);
+                usage_meter.add_hold(charge, reserve(&[*charge]));
                 continue;
             }
             self.costs.push(RuleCost::new(charge));
@@ -297,13 +290,9 @@ impl<'c> RateLimitState<'c> {
     /// Records the cost of `charge` for a request that authentication rejected with `status`.
     pub(crate) fn record_auth_failure(&mut self, shared: &ProxyShared, charge: &Charge, status: StatusCode) {
         if let Some(rule) = shared.rules.get(charge.rule) {
-            self.costs.push(RuleCost {
-                charged: rule
-                    .options
-                    .hits
-                    .by_response(charge.hits, status, &HeaderMap::new()),
-                ..RuleCost::new(charge)
-            });
+            let (hits, mut cost) = (&rule.options.hits, RuleCost::new(charge));
+            cost.charged = hits.by_response(charge.hits, status, &HeaderMap::new());
+            self.costs.push(cost);
         }
     }
 
@@ -347,25 +336,19 @@ impl<'c> RateLimitState<'c> {
             }
         }
         let Outcome::Denied { window } = decision.outcome else {
-            shared
-                .counters
-                .count_admitted(charges.iter().map(|charge| charge.rule), worker);
+            let rules = charges.iter().map(|charge| charge.rule);
+            shared.counters.count_admitted(rules, worker);
             return Ok(());
         };
         if shared.counters.record_denied_charges(decision, charges, worker) || decision.created {
             record_names();
-            shared
-                .limiter()
-                .clients()
-                .replicate_denied_name(decision, charges, wall_clock());
+            let clients = shared.limiter().clients();
+            clients.replicate_denied_name(decision, charges, wall_clock());
         }
-        let rule = decision
-            .windows
-            .get(window)
-            .and_then(|state| shared.rules.get(state.rule));
-        Err(Rejection::RateLimited(rule.map_or_else(Arc::default, |rule| {
-            Arc::clone(&rule.options.denied)
-        })))
+        let denying = decision.windows.get(window);
+        let rule = denying.and_then(|state| shared.rules.get(state.rule));
+        let response = rule.map_or_else(Arc::default, |rule| Arc::clone(&rule.options.denied));
+        Err(Rejection::RateLimited(response))
     }
 
     /// Counts the costs that depend on the status and headers of the response.
@@ -423,10 +406,8 @@ impl<'c> RateLimitState<'c> {
         }
         if let (Some(deferred), Some(decision)) = (self.deferred_charges.take(), &mut self.decision) {
             let cost = |charge: &Charge| {
-                self.costs
-                    .iter()
-                    .find(|cost| cost.rule == charge.rule)
-                    .map_or(0, |cost| cost.charged)
+                let found = self.costs.iter().find(|cost| cost.rule == charge.rule);
+                found.map_or(0, |cost| cost.charged)
             };
             action = action.max(deferred.settle(shared, &mut decision.windows, cost));
         }
@@ -474,11 +455,9 @@ impl<'c> RateLimitState<'c> {
                 true => format!("{amount}/{}", state.label()),
                 false => state.label(),
             };
-            let is_held = decision.reason == DenialReason::InFlight;
-            let cause = if is_held {
-                "; requests in progress hold the remainder"
-            } else {
-                ""
+            let cause = match decision.reason {
+                DenialReason::InFlight => "; requests in progress hold the remainder",
+                _ => "",
             };
             if error.message == DenialResponse::default().message {
                 error.message += &format!(" for `{}` ({limit}){cause}", rule.name);
@@ -504,10 +483,9 @@ impl<'c> RateLimitState<'c> {
             return Some(LimitDecision::Admitted);
         };
         let denying = decision.windows.get(window);
+        let rule = denying.map(|state| rule_name(shared, state.rule));
         Some(LimitDecision::Denied(Denial {
-            rule: denying
-                .map(|state| rule_name(shared, state.rule))
-                .unwrap_or_default(),
+            rule: rule.unwrap_or_default(),
             window: denying.map(WindowState::label),
             reason: decision.reason.label(),
         }))
@@ -536,11 +514,8 @@ impl<'c> RateLimitState<'c> {
 fn begin_response(meter: &mut Meter, response: &ClientResponse) {
     let ending = match &response.origin {
         ResponseOrigin::Upstream(_) => {
-            return meter.record_response(
-                response.status(),
-                response.headers(),
-                &response.response.body().header_lines,
-            );
+            let lines = &response.response.body().header_lines;
+            return meter.record_response(response.status(), response.headers(), lines);
         }
         ResponseOrigin::Rejection(Rejection::Upstream(
             UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout,
@@ -580,11 +555,8 @@ fn counted_client(
     plan.for_each_identity(charges, subject, |charge, identity| {
         if charge.rule == index && bytes_max > 0 {
             let is_peer = matches!(identity, Identity::Ip(address) if *address == peer.address);
-            let known = peer
-                .address_text
-                .to_str()
-                .ok()
-                .filter(|text| is_peer && text.len() <= bytes_max);
+            let text = peer.address_text.to_str().ok();
+            let known = text.filter(|text| is_peer && text.len() <= bytes_max);
             value = Some(known.map_or_else(|| identity.printable(bytes_max), str::to_owned));
         }
     });

@@ -42,12 +42,8 @@ pub(crate) async fn check(
 ) -> Result<Request<InboundBody>, LocalReply> {
     let routed = &authed.routed;
     let count = |outcome| {
-        routed
-            .context
-            .connection
-            .worker()
-            .metrics_shard()
-            .external_auth(outcome);
+        let shard = routed.context.connection.worker().metrics_shard();
+        shard.external_auth(outcome);
     };
     let (status, response) = send(authed, *index, config).await.map_err(|_| {
         count(AccessOutcome::Failed);

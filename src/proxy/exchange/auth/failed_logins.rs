@@ -72,10 +72,8 @@ impl<'c> LoginAttempt<'c> {
             return Ok(None);
         };
         let is_shadow = |charge: &Charge| {
-            shared
-                .rules
-                .get(charge.rule)
-                .is_some_and(|rule| rule.options.shadow)
+            let rule = shared.rules.get(charge.rule);
+            rule.is_some_and(|rule| rule.options.shadow)
         };
         let (mut shadows, mut charges): (Charges, Charges) = all.into_iter().partition(is_shadow);
         let deferred = DeferredCharges::take_from(shared, [&mut charges, &mut shadows]);
@@ -105,12 +103,8 @@ impl<'c> LoginAttempt<'c> {
 
     /// Releases the reservations without counting anything.
     pub(crate) fn release(self, shared: &ProxyShared) {
-        for reservation in self
-            .shadow_reservations
-            .into_iter()
-            .flatten()
-            .chain([self.reservation])
-        {
+        let shadows = self.shadow_reservations.into_iter().flatten();
+        for reservation in shadows.chain([self.reservation]) {
             let action = shared.limiter().settle(reservation, &mut [], |_, _| 0);
             drop(shared.decider().announce(action));
         }
@@ -212,13 +206,9 @@ fn with_request_attrs<R>(
     read: impl FnOnce(&RequestAttrs<'_>) -> R,
 ) -> R {
     let mut headers = Cow::Borrowed(routed.request.headers());
-    for name in routed
-        .route
-        .external_auth
-        .iter()
-        .flat_map(|service| &service.1.copy_headers)
-        .chain(destination.charge_plan.identity_headers())
-    {
+    let services = routed.route.external_auth.iter();
+    let copied = services.flat_map(|service| &service.1.copy_headers);
+    for name in copied.chain(destination.charge_plan.identity_headers()) {
         if headers.contains_key(name) {
             drop_with_aliases(headers.to_mut(), name.as_str());
         }

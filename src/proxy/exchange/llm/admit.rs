@@ -43,10 +43,8 @@ pub(crate) async fn admit<'c>(
         return Err(invalid("WebSockets are not supported, because the gateway cannot meter them").into());
     }
     let (buffered, bytes) = read_body(routed, inbound).await?;
-    let call = (!bytes.is_empty())
-        .then(|| LlmRequest::scan(&bytes))
-        .transpose()
-        .map_err(invalid)?;
+    let call = (!bytes.is_empty()).then(|| LlmRequest::scan(&bytes));
+    let call = call.transpose().map_err(invalid)?;
     let destination = select_destination(routed, llm, call.as_ref())?;
     let is_chat = is_chat_path(routed.path.counted());
     // Some servers ignore the case of a name, so it must not select other rules or counters.
@@ -153,10 +151,8 @@ fn select_destination<'c>(
             "`{key}` is not supported, because access or limits depend on `model`"
         )));
     }
-    let model = call
-        .model
-        .as_deref()
-        .ok_or_else(|| invalid(LlmRequestError::NoModel))?;
+    let model = call.model.as_deref();
+    let model = model.ok_or_else(|| invalid(LlmRequestError::NoModel))?;
     if !llm.restricts_models() {
         return Ok(routed.next_destination());
     }

@@ -61,12 +61,8 @@ impl<'c> RequestContext<'c> {
         }
         drop_untrusted(request.headers_mut());
         let (config, peer) = (plan.shared.config(), connection.peer());
-        if let Some(name) = config
-            .downstream
-            .client_ip_header
-            .as_ref()
-            .filter(|_| !peer.is_trusted)
-        {
+        let client_ip_header = config.downstream.client_ip_header.as_ref();
+        if let Some(name) = client_ip_header.filter(|_| !peer.is_trusted) {
             drop_with_aliases(request.headers_mut(), name.as_str());
         }
         let is_head = request.method() == Method::HEAD;
@@ -177,9 +173,7 @@ fn detect_untrusted_proxy(connection: &Connection, shared: &ProxyShared, headers
     let count = shard.untrusted_forwards.get();
     if count <= 8 || count.is_multiple_of(8) {
         let address = Some(peer.address).filter(|_| shared.uses_client_address);
-        shared
-            .metrics()
-            .untrusted_proxies
-            .record(address, shared.config());
+        let proxies = &shared.metrics().untrusted_proxies;
+        proxies.record(address, shared.config());
     }
 }

@@ -26,10 +26,8 @@ pub(crate) fn check<B: Body>(
         return Err(Rejection::TooManyHeaders);
     }
     // For HTTP/1, the parser has already checked the length of the whole request line.
-    let target = request
-        .uri()
-        .path_and_query()
-        .map_or(0, |target| target.as_str().len());
+    let target = request.uri().path_and_query();
+    let target = target.map_or(0, |target| target.as_str().len());
     if target > config.request_line_bytes_max {
         return Err(Rejection::Protocol(Violation::TargetTooLong));
     }

@@ -129,13 +129,9 @@ impl ResponseBody {
         };
         let exchange_end = exchange_end(&self.source, frame.as_ref());
         let data = frame.iter().flatten().find_map(Frame::data_ref);
-        let filtered = meter.scan(
-            data.map_or(&[], |data| data),
-            exchange_end == Some(ExchangeEnd::Complete),
-        );
-        exchange_end
-            .into_iter()
-            .for_each(|exchange_end| meter.settle(exchange_end));
+        let is_complete = exchange_end == Some(ExchangeEnd::Complete);
+        let filtered = meter.scan(data.map_or(&[], |data| data), is_complete);
+        exchange_end.into_iter().for_each(|end| meter.settle(end));
         match filtered {
             Some(bytes) if !bytes.is_empty() => *polled = Poll::Ready(Some(Ok(Frame::data(bytes)))),
             Some(_) if data.is_some() && exchange_end.is_some() => *polled = Poll::Ready(None),
@@ -204,12 +200,7 @@ impl Body for ResponseBody {
             ResponseSource::Local(text) => {
                 SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64))
             }
-            ResponseSource::Upstream(..)
-                if self
-                    .meter
-                    .as_ref()
-                    .is_some_and(|meter| meter.strips_usage_event()) =>
-            {
+            ResponseSource::Upstream(..) if self.meter.as_deref().is_some_and(Meter::strips_usage_event) => {
                 SizeHint::new()
             }
             ResponseSource::Upstream(content, ..) => content.size_hint(),

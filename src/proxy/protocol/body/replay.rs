@@ -128,11 +128,8 @@ where
             return Poll::Ready(Some(Ok(Frame::data(data))));
         }
         if buffer.is_ended.get() {
-            let trailers = buffer
-                .trailers
-                .borrow()
-                .clone()
-                .filter(|_| this.frames_sent != usize::MAX);
+            let trailers = buffer.trailers.borrow().clone();
+            let trailers = trailers.filter(|_| this.frames_sent != usize::MAX);
             this.frames_sent = usize::MAX;
             return Poll::Ready(trailers.map(|trailers| Ok(Frame::trailers(trailers))));
         }

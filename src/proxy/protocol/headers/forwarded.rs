@@ -96,11 +96,7 @@ pub(crate) fn client_scheme(headers: &HeaderMap, peer: &ClientPeer) -> UrlScheme
 
 /// Parses a forwarded `proto`. `ws` and `wss` map to the scheme of the HTTP request that opens the WebSocket (RFC 6455 §3).
 fn parse_scheme(proto: &[u8]) -> Option<UrlScheme> {
-    let is = |known: [&str; 2]| {
-        known
-            .iter()
-            .any(|known| proto.eq_ignore_ascii_case(known.as_bytes()))
-    };
+    let is = |known: [&str; 2]| known.iter().any(|it| proto.eq_ignore_ascii_case(it.as_bytes()));
     let https = is(["https", "wss"]).then_some(UrlScheme::Https);
     https.or(is(["http", "ws"]).then_some(UrlScheme::Http))
 }
@@ -175,17 +171,10 @@ fn append_forwarded(headers: &mut HeaderMap, peer: &ClientPeer, host: Option<&He
         addresses.extend(hops(headers, ClientIpHeader::Forwarded).map_while(|hop| hop));
     }
     addresses.reverse();
-    let addresses = addresses
-        .iter()
-        .map(IpAddr::to_string)
-        .chain([peer.address.to_string()]);
-    let addresses: Vec<_> = addresses.collect();
-    insert(
-        headers,
-        X_FORWARDED_FOR,
-        addresses.join(", ").into_bytes(),
-        &peer.address_text,
-    );
+    let hops = addresses.iter().map(IpAddr::to_string);
+    let addresses: Vec<_> = hops.chain([peer.address.to_string()]).collect();
+    let list = addresses.join(", ").into_bytes();
+    insert(headers, X_FORWARDED_FOR, list, &peer.address_text);
     let host = host.map(HeaderValue::as_bytes);
     forwarded::append(&mut elements, peer.address, peer.scheme.as_str().as_bytes(), host);
     let fallback = HeaderValue::from_static("for=unknown");

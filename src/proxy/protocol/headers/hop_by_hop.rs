@@ -208,9 +208,8 @@ pub(crate) fn is_websocket(upgrade: &HeaderValue) -> bool {
 /// Whether `protocol`, a name with or without a version, is HTTP or wraps it (RFC 7540 §3.2, RFC 2817).
 fn carries_http(protocol: &[u8]) -> bool {
     let name = protocol.split(|&b| b == b'/').next().unwrap_or_default();
-    [&b"h2c"[..], b"h2", b"http", b"tls"]
-        .iter()
-        .any(|known| name.eq_ignore_ascii_case(known))
+    let carriers = [&b"h2c"[..], b"h2", b"http", b"tls"];
+    carriers.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
 /// Removes and returns the `Upgrade` header of a 426 response (RFC 9110 §15.5.22). Returns `None` if [`requested_upgrade`]
@@ -277,9 +276,8 @@ pub(crate) fn accepts_trailers(headers: &HeaderMap) -> bool {
 
 fn tokens<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h [u8]> {
     let lines = headers.get_all(name).iter();
-    lines
-        .flat_map(|line| line.as_bytes().split(|&b| b == b','))
-        .map(<[u8]>::trim_ascii)
+    let tokens = lines.flat_map(|line| line.as_bytes().split(|&b| b == b','));
+    tokens.map(<[u8]>::trim_ascii)
 }
 
 #[cfg(test)]

@@ -100,9 +100,8 @@ impl ChunkScanner {
     pub(super) fn scan_part(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Result<(), Violation>) {
         let part = self.part();
         if part == ChunkPart::Data {
-            let taken = usize::try_from(self.chunk_size)
-                .unwrap_or(usize::MAX)
-                .min(bytes.len());
+            let left = usize::try_from(self.chunk_size).unwrap_or(usize::MAX);
+            let taken = left.min(bytes.len());
             self.chunk_size -= taken as u64;
             if self.chunk_size == 0 {
                 self.state = State::DataCr;
@@ -160,10 +159,8 @@ impl ChunkScanner {
             return Err(Violation::Chunk);
         }
         self.size_digits = 0;
-        self.total_bytes = self
-            .total_bytes
-            .checked_add(self.chunk_size)
-            .ok_or(Violation::Chunk)?;
+        let total = self.total_bytes.checked_add(self.chunk_size);
+        self.total_bytes = total.ok_or(Violation::Chunk)?;
         if self.total_bytes > limits.body_bytes_max {
             return Err(Violation::BodyTooLarge);
         }

@@ -168,10 +168,8 @@ fn parse_length(value: &[u8]) -> Result<u64, Violation> {
 /// Splits a header line into its name and trimmed value. A response may have whitespace before the colon, which a proxy removes
 /// (RFC 9112 §5.1).
 fn split_field(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violation> {
-    let end = line
-        .iter()
-        .position(|&b| !IS_TOKEN[usize::from(b)])
-        .unwrap_or(line.len());
+    let end = line.iter().position(|&b| !IS_TOKEN[usize::from(b)]);
+    let end = end.unwrap_or(line.len());
     let (name, mut rest) = line.split_at(end);
     if is_response && !name.is_empty() {
         while let [b' ' | b'\t', after @ ..] = rest {

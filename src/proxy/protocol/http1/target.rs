@@ -77,10 +77,8 @@ pub(crate) fn authority_is_valid(authority: &[u8]) -> bool {
         let address = std::str::from_utf8(host).ok().map(str::parse::<Ipv6Addr>);
         return matches!(address, Some(Ok(_))) && port_is_valid(after.get(1..).unwrap_or_default());
     }
-    let end = authority
-        .iter()
-        .position(|&b| b == b':')
-        .unwrap_or(authority.len());
+    let colon = authority.iter().position(|&b| b == b':');
+    let end = colon.unwrap_or(authority.len());
     let (host, port) = authority.split_at(end);
     let is_host_byte = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_' | b'~');
     (1..=HOST_BYTES_MAX).contains(&host.len()) && host.iter().all(is_host_byte) && port_is_valid(port)
@@ -104,14 +102,10 @@ fn check_absolute(target: &[u8]) -> Result<(), Violation> {
     let colon = target.iter().position(|&b| b == b':').ok_or(Violation::Target)?;
     let (scheme, rest) = target.split_at(colon);
     let is_known = scheme.eq_ignore_ascii_case(b"http") || scheme.eq_ignore_ascii_case(b"https");
-    let rest = rest
-        .strip_prefix(b"://")
-        .filter(|_| is_known)
-        .ok_or(Violation::Target)?;
-    let end = rest
-        .iter()
-        .position(|b| matches!(b, b'/' | b'?'))
-        .unwrap_or(rest.len());
+    let rest = rest.strip_prefix(b"://").filter(|_| is_known);
+    let rest = rest.ok_or(Violation::Target)?;
+    let end = rest.iter().position(|b| matches!(b, b'/' | b'?'));
+    let end = end.unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
     if !authority_is_valid(authority) {
         return Err(Violation::Authority);

@@ -44,10 +44,8 @@ impl Responder {
         let mut response = Response::new(());
         *response.status_mut() = status;
         *response.headers_mut() = headers;
-        let sent = state
-            .stream
-            .as_mut()
-            .map(|stream| stream.send_informational(response));
+        let stream = state.stream.as_mut();
+        let sent = stream.map(|stream| stream.send_informational(response));
         if let Some(Err(error)) = sent {
             weir_telemetry::log::debug!(target: "weir::proxy::connection", %error, "failed to send interim response");
         }

@@ -123,11 +123,8 @@ impl<T: SendTimer> BodySender<T> {
     }
 
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, h2::Error>> {
-        if self
-            .backlog
-            .as_ref()
-            .is_none_or(|backlog| backlog.has_capacity(cx))
-        {
+        let backlog = self.backlog.as_ref();
+        if backlog.is_none_or(|backlog| backlog.has_capacity(cx)) {
             let capacity = self.stream.capacity();
             if capacity > 0 {
                 return Poll::Ready(Ok(capacity));

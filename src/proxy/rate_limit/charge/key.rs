@@ -52,10 +52,8 @@ impl GroupChooser {
 
     fn choose(&self, subject: &RequestAttrs<'_>) -> Option<&str> {
         let groups = &subject.caller.as_ref()?.consumer.groups;
-        let index = groups
-            .iter()
-            .find(|index| self.preferred_groups.contains(index))
-            .or(groups.first())?;
+        let preferred = groups.iter().find(|index| self.preferred_groups.contains(index));
+        let index = preferred.or(groups.first())?;
         self.names.get(*index).map(String::as_str)
     }
 }

@@ -67,24 +67,19 @@ impl<'c> RuleIndex<'c> {
             deny: config.deny.clone(),
             ..Rule::new("", [])
         };
-        let by_group = rules
-            .iter()
-            .any(|(_, rule, _)| rule.count_by.key_parts().contains(&KeyPart::Group));
+        let mut counted = rules.iter().map(|(_, rule, _)| &rule.count_by);
+        let by_group = counted.any(|count_by| count_by.key_parts().contains(&KeyPart::Group));
+        let group_names = by_group.then(|| directory.group_names().into());
+        let global_headers = selector_headers(&config.exempt).chain(selector_headers(&config.deny));
         let mut rule_set = Self {
             config: root,
             properties: root.rule_properties(),
-            group_names: if by_group {
-                directory.group_names().into()
-            } else {
-                Arc::default()
-            },
+            group_names: group_names.unwrap_or_default(),
             by_route: HashMap::new(),
             by_upstream: HashMap::new(),
             unscoped_rules: Vec::new(),
             global_selectors: RuleSelectors::new(&global_selectors.into(), directory),
-            global_headers: (selector_headers(&config.exempt).chain(selector_headers(&config.deny)))
-                .cloned()
-                .collect(),
+            global_headers: global_headers.cloned().collect(),
             sets_consumer_headers,
             ip_prefixes: config.ip_prefixes,
             rules,
@@ -157,10 +152,8 @@ impl<'c> RuleIndex<'c> {
         hasher: &IdentityHasher,
     ) -> Vec<PlannedRule> {
         let (mut exclusion_sets, mut indexes) = (Vec::<Vec<PlannedRule>>::new(), HashMap::new());
-        let keys = (
-            self.counter_names.route_key(route),
-            upstream.map(|name| self.counter_names.upstream_key(name)),
-        );
+        let upstream_key = upstream.map(|name| self.counter_names.upstream_key(name));
+        let keys = (self.counter_names.route_key(route), upstream_key);
         for (rule_index, rule, selectors) in rules {
             let set = *indexes.entry(rule.set()).or_insert(exclusion_sets.len());
             if set == exclusion_sets.len() {
@@ -255,14 +248,12 @@ impl ChargePlan {
             rules.filter_map(|(_, listed)| listed.ok()).collect()
         });
         let is_tracked = |(_, rule, _): &&IndexedRule| {
-            rule_set
-                .properties
-                .get(&rule.name)
-                .is_some_and(|it| it.reports_usage || it.tracks_tier)
+            let properties = rule_set.properties.get(&rule.name);
+            properties.is_some_and(|it| it.reports_usage || it.tracks_tier)
         };
-        let read = applicable_rules
-            .iter()
-            .flat_map(|(_, rule, _)| rule_headers(rule));
+        let definitions = || applicable_rules.iter().map(|(_, rule, _)| rule);
+        let cost_headers = definitions().filter_map(|rule| rule.options.hits.hidden());
+        let read = definitions().flat_map(|rule| rule_headers(rule));
         let read = read.map(|(_, name)| name).chain(&rule_set.global_headers);
         Self {
             rules: rule_set.plan_rules(&applicable_rules, (&route.name, upstream), hasher),
@@ -271,14 +262,8 @@ impl ChargePlan {
             quota_rules: quota,
             identity_headers: rule_set.identity_headers(route, read),
             global_selectors: rule_set.global_selectors.clone(),
-            is_enforced_at_fixed_cost: applicable_rules
-                .iter()
-                .all(|(_, rule, _)| rule.options.decides_plainly()),
-            cost_headers: applicable_rules
-                .iter()
-                .filter_map(|(_, rule, _)| rule.options.hits.hidden())
-                .cloned()
-                .collect(),
+            is_enforced_at_fixed_cost: definitions().all(|rule| rule.options.decides_plainly()),
+            cost_headers: cost_headers.cloned().collect(),
         }
     }
 
@@ -311,10 +296,7 @@ impl ChargePlan {
 
     /// Returns the cost of this route under the rule at `rule_index`, if `hits.by_route` has one.
     pub(crate) fn route_cost(&self, rule_index: usize) -> Option<Hits> {
-        let planned = self
-            .rules
-            .iter()
-            .find(|planned| planned.rule_index == rule_index)?;
+        let planned = self.rules.iter().find(|it| it.rule_index == rule_index)?;
         planned.has_route_cost.then_some(planned.hits)
     }
 
@@ -355,12 +337,10 @@ impl ChargePlan {
                     _ => selectors.treats_paths_equally(paths.0, paths.1),
                 })
         };
-        let mut enforced = other
-            .exclusion_sets()
-            .filter(|set| !set.iter().all(|planned| planned.is_shadow));
-        self.global_selectors
-            .as_ref()
-            .is_none_or(|selectors| selectors.is_as_strict_as(paths))
+        let sets = other.exclusion_sets();
+        let mut enforced = sets.filter(|set| !set.iter().all(|planned| planned.is_shadow));
+        let global = self.global_selectors.as_ref();
+        global.is_none_or(|selectors| selectors.is_as_strict_as(paths))
             && enforced.all(|theirs| self.exclusion_sets().any(|own| covers_set(own, theirs)))
     }
 
@@ -427,10 +407,7 @@ impl ChargePlan {
         mut visit: impl FnMut(&Charge, &Identity<'_>),
     ) {
         for charge in charges {
-            let planned = self
-                .rules
-                .iter()
-                .find(|planned| planned.rule_index == charge.rule);
+            let planned = self.rules.iter().find(|it| it.rule_index == charge.rule);
             if let Some(planned) = planned {
                 // A missing key was already handled when the charges were computed.
                 let _ = planned

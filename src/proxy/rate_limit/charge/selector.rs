@@ -57,11 +57,8 @@ impl RuleSelectors {
 
     /// Returns whether any list contains `directory` or a path in it.
     pub(super) fn selects_path_in(&self, directory: &str) -> bool {
-        let mut paths = self
-            .include
-            .iter()
-            .chain([&self.exempt, &self.deny])
-            .flat_map(|set| &set.paths);
+        let sets = self.include.iter().chain([&self.exempt, &self.deny]);
+        let mut paths = sets.flat_map(|set| &set.paths);
         paths.any(|path| {
             path.strip_prefix(directory)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))

@@ -111,13 +111,10 @@ impl Meter {
 
     /// Records the status and encoding of the upstream's response. Each of its headers is in `headers` or in `lines`.
     pub(crate) fn record_response(&mut self, status: StatusCode, headers: &HeaderMap, lines: &[u8]) {
-        let in_map = headers
-            .get_all(CONTENT_ENCODING)
-            .iter()
-            .map(HeaderValue::as_bytes);
-        let in_lines = lines
-            .split(|byte| *byte == b'\n')
-            .filter_map(|line| line.strip_prefix(b"content-encoding:"));
+        let in_map = headers.get_all(CONTENT_ENCODING).iter();
+        let in_map = in_map.map(HeaderValue::as_bytes);
+        let lines = lines.split(|byte| *byte == b'\n');
+        let in_lines = lines.filter_map(|line| line.strip_prefix(b"content-encoding:"));
         let mut codings = in_map.chain(in_lines).map(<[u8]>::trim_ascii);
         self.is_compressed =
             codings.any(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity"));
@@ -160,10 +157,8 @@ impl Meter {
             else {
                 continue;
             };
-            let (cost, unpriced) = rule
-                .token_cost
-                .as_ref()
-                .map_or((0, None), |usage| usage.hits(&parts));
+            let token_cost = rule.token_cost.as_ref();
+            let (cost, unpriced) = token_cost.map_or((0, None), |usage| usage.hits(&parts));
             // An estimate is at least the hold.
             charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
             urgency = urgency.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));

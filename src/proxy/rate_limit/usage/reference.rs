@@ -180,11 +180,8 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
                 token_counts: counts,
             }
         };
-        observed.iterations = iterations
-            .iter()
-            .filter(|one| one.is_object())
-            .map(read)
-            .collect();
+        let objects = iterations.iter().filter(|one| one.is_object());
+        observed.iterations = objects.map(read).collect();
     }
     true
 }

@@ -246,10 +246,8 @@ impl Cursor<'_> {
     /// Returns the first byte that `is_skipped` rejects, and stays before it.
     fn skip(&mut self, is_skipped: impl Fn(u8) -> bool) -> Option<u8> {
         let rest = &self.json[self.offset..];
-        self.offset += rest
-            .iter()
-            .position(|byte| !is_skipped(*byte))
-            .unwrap_or(rest.len());
+        let skipped = rest.iter().position(|byte| !is_skipped(*byte));
+        self.offset += skipped.unwrap_or(rest.len());
         self.json.get(self.offset).copied()
     }
 

@@ -65,10 +65,8 @@ impl MatchCandidate {
 /// Returns whether a request meets the header and query parts of `conditions`.
 #[inline]
 pub(crate) fn meets_conditions(conditions: &RouteMatch, headers: &HeaderMap, query: &str) -> bool {
-    conditions
-        .headers
-        .iter()
-        .all(|header| matches_header(header, headers))
+    let mut expected = conditions.headers.iter();
+    expected.all(|header| matches_header(header, headers))
         && conditions
             .query
             .iter()

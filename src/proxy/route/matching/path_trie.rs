@@ -131,10 +131,8 @@ impl Search<'_> {
 impl TrieNode {
     /// Returns the matches that end with `part` of the next segment, creating the list if needed.
     fn partial_mut(&mut self, part: &str) -> &mut Vec<usize> {
-        let known = self
-            .partial_segments
-            .iter()
-            .position(|(other, _)| **other == *part);
+        let mut partials = self.partial_segments.iter();
+        let known = partials.position(|(other, _)| **other == *part);
         let at = known.unwrap_or_else(|| {
             let at = self
                 .partial_segments

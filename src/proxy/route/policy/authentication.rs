@@ -80,9 +80,8 @@ impl RouteAuth {
         now: impl Fn() -> UnixMillis,
     ) -> Option<Caller<'d>> {
         if caller.is_anonymous() {
-            return self
-                .authorize(directory, Err(AuthFailure::Missing.into()), |_| ())
-                .ok();
+            let missing = Err(AuthFailure::Missing.into());
+            return self.authorize(directory, missing, |_| ()).ok();
         }
         if !self.access.admits(caller) {
             return None;
@@ -136,9 +135,7 @@ impl RouteAuth {
         on_identified: impl FnOnce(&Caller<'d>),
     ) -> Result<Caller<'d>, Rejection> {
         let caller = verified.or_else(|rejection| {
-            let anonymous = self
-                .anonymous_consumer
-                .and_then(|index| directory.anonymous(index));
+            let anonymous = self.anonymous_consumer.and_then(|it| directory.anonymous(it));
             anonymous.ok_or_else(|| match rejection.token {
                 Some(TokenRejection::RouteClaim) => Rejection::Forbidden("the token lacks a required claim"),
                 _ => self.rejection(rejection.unproven),
@@ -195,11 +192,8 @@ pub(crate) fn without_credentials(
     let query = query?;
     // If the path is empty, the question mark stays: see `weir_config::request::path::below`.
     let path = target.as_str().split('?').next().unwrap_or_default();
-    let separator = if query.is_empty() && !path.is_empty() {
-        ""
-    } else {
-        "?"
-    };
+    let is_bare_path = query.is_empty() && !path.is_empty();
+    let separator = if is_bare_path { "" } else { "?" };
     // Removing parameters from a valid target leaves it valid.
     format!("{path}{separator}{query}").try_into().ok()
 }

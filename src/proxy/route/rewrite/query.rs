@@ -36,10 +36,8 @@ pub(crate) fn rewrite_query(changes: &QueryChanges, query: Option<&str>) -> Opti
     for (name, value) in &changes.set {
         set_parameter(&mut parameters, name, value);
     }
-    let added = changes
-        .add
-        .iter()
-        .map(|(name, value)| Parameter::new(name, value));
+    let added = changes.add.iter();
+    let added = added.map(|(name, value)| Parameter::new(name, value));
     parameters.extend(added);
     let raw: Vec<&str> = parameters.iter().map(|one| &*one.raw).collect();
     Some(raw.join("&")).filter(|query| !query.is_empty())

@@ -33,10 +33,8 @@ impl Templates {
         query: &QueryChanges,
         matches: &[RouteMatch],
     ) -> Option<Box<Self>> {
-        let texts = headers
-            .iter()
-            .flat_map(|changes| values(changes))
-            .map(HeaderValue::as_bytes);
+        let texts = headers.iter().flat_map(|changes| values(changes));
+        let texts = texts.map(HeaderValue::as_bytes);
         let texts = texts.chain(values(query).map(String::as_bytes));
         let template = |text: &[u8]| {
             let template = Template::parse(std::str::from_utf8(text).ok()?).ok()??;

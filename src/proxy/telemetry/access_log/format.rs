@@ -72,11 +72,9 @@ impl LogLine<'_> {
         // Serializing strings and numbers into memory does not fail, and the result is UTF-8.
         let _ = serde_json::to_writer(&mut line, self);
         let mut line = String::from_utf8(line).unwrap_or_default();
-        let escaped = match sanitize_json(&line) {
-            Cow::Borrowed(_) => None,
-            Cow::Owned(escaped) => Some(escaped),
-        };
-        line = escaped.unwrap_or(line);
+        if let Cow::Owned(escaped) = sanitize_json(&line) {
+            line = escaped;
+        }
         line.push('\n');
         line.into_bytes()
     }

@@ -452,11 +452,8 @@ impl ProxyMetrics {
         let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
         let (wait_time, wait_micros) = waits.tokens().times();
         let past_dropped = self.past_log_lines_dropped.load(Relaxed);
-        let dropped = self
-            .log_lines_dropped
-            .load()
-            .as_ref()
-            .map_or(0, |it| it.load(Relaxed));
+        let dropped = self.log_lines_dropped.load_full();
+        let dropped = dropped.map_or(0, |it| it.load(Relaxed));
         let mut sum = ProxySnapshot {
             admitted: totals.admitted,
             denied: totals.denied,

@@ -137,10 +137,8 @@ impl Inspector {
         let key_file = self.read(key);
         let certificate = cert_file.as_ref().and_then(|it| self.check_certificate(cert, it));
         let private = key_file.as_ref().and_then(|file| {
-            let private = file.private_key();
-            private
-                .map_err(|error| self.error(key.setting_path.clone(), &error))
-                .ok()
+            let report = |error: TlsError| self.error(key.setting_path.clone(), &error);
+            file.private_key().map_err(report).ok()
         });
         if let (Some(cert_file), Some(key_file), Some(_), Some(_)) =
             (&cert_file, &key_file, &certificate, &private)
@@ -177,11 +175,8 @@ impl Inspector {
         Some(certificate)
     }
 
-    fn check_ca(&mut self, key: String, path: PathBuf, purpose: Purpose) {
-        let named = FileSetting {
-            setting_path: key,
-            path,
-        };
+    fn check_ca(&mut self, setting_path: String, path: PathBuf, purpose: Purpose) {
+        let named = FileSetting { setting_path, path };
         let Some(file) = self.read(&named) else { return };
         let certificates = match file.ca_certs() {
             Ok(certificates) => certificates,

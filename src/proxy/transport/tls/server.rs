@@ -104,11 +104,8 @@ impl TlsTerminator {
             None => TlsAcceptor::from(config).accept(stream),
         };
         let stream = handshake.await?;
-        let forwards = self
-            .settings
-            .client_auth
-            .as_ref()
-            .is_some_and(|auth| auth.forward);
+        let client_auth = self.settings.client_auth.as_ref();
+        let forwards = client_auth.is_some_and(|auth| auth.forward);
         let chain = stream.get_ref().1.peer_certificates();
         let leaf = chain.and_then(<[_]>::first);
         let certificate = ClientCertificate {

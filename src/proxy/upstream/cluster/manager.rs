@@ -87,10 +87,8 @@ impl Upstreams {
         let now = std::time::Instant::now();
         let states = self.states.iter();
         states.filter_map(move |state| {
-            state
-                .failure_streak
-                .reason(now)
-                .map(|why| (state.config.name.clone(), why))
+            let reason = state.failure_streak.reason(now);
+            reason.map(|why| (state.config.name.clone(), why))
         })
     }
 

@@ -154,11 +154,8 @@ impl Upstream {
 
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
     pub(crate) fn close_idle(&self, idle_ticks_max: u32) {
-        self.view
-            .borrow()
-            .pools
-            .iter()
-            .for_each(|pool| pool.close_idle(idle_ticks_max));
+        let view = self.view.borrow();
+        view.pools.iter().for_each(|pool| pool.close_idle(idle_ticks_max));
     }
 
     /// Returns this worker's counters for the upstream.
@@ -277,13 +274,8 @@ impl Upstream {
         let reserved = tokio::time::timeout(self.state.config.pending_timeout, waiting).await;
         drop(entry);
         // Requests that arrived while this one was being woken are queued behind it, and nothing else would wake them.
-        if self
-            .view
-            .borrow()
-            .pools
-            .iter()
-            .any(|pool| pool.has_capacity(None))
-        {
+        let has_capacity = |pool: &Rc<Pool>| pool.has_capacity(None);
+        if self.view.borrow().pools.iter().any(has_capacity) {
             self.queue.wake_one();
         }
         reserved.map_err(|_| {
@@ -316,14 +308,8 @@ impl Upstream {
     /// Returns the next endpoint that has capacity. One that was tried is chosen only if there is no other. After a connection
     /// failure, the others include standbys, ejected and unhealthy endpoints.
     fn choose_pool(&self, view: &mut EndpointView, request: &ConnectionRequest<'_>) -> Option<Rc<Pool>> {
-        let EndpointView {
-            snapshot,
-            pools,
-            weights,
-            usable_indices: usable,
-            round_robin,
-            ..
-        } = view;
+        let (snapshot, pools, weights) = (&view.snapshot, &view.pools, &view.weights);
+        let (usable, round_robin) = (&view.usable_indices, &mut view.round_robin);
         let mut choose_among = |fits: &dyn Fn(usize) -> bool| {
             let ring = snapshot.ring.as_deref().zip(request.hash);
             if let Some((ring, hash)) = ring {
@@ -336,11 +322,8 @@ impl Upstream {
             }
             round_robin.next(weights, fits)
         };
-        let has_room = |index: usize| {
-            pools
-                .get(index)
-                .is_some_and(|pool| pool.has_capacity(request.version))
-        };
+        let version = request.version;
+        let has_room = |index: usize| pools.get(index).is_some_and(|pool| pool.has_capacity(version));
         let is_new = |index: &usize| !request.tried.contains(&pools[*index]);
         let chosen = if request.tried.count() == 0 {
             choose_among(&has_room)
@@ -388,10 +371,8 @@ impl Upstream {
         // Read before the snapshot, so that no change between the two is missed.
         let generation = self.state.generation();
         let snapshot = self.state.snapshot();
-        let known: HashMap<_, _> = known
-            .iter()
-            .map(|pool| (Arc::as_ptr(&pool.endpoint), pool))
-            .collect();
+        let known = known.iter().map(|pool| (Arc::as_ptr(&pool.endpoint), pool));
+        let known: HashMap<_, _> = known.collect();
         let pool = |endpoint: &Arc<Endpoint>| {
             let known = known.get(&Arc::as_ptr(endpoint)).copied();
             known.cloned().unwrap_or_else(|| {
@@ -401,13 +382,10 @@ impl Upstream {
         };
         let weights = snapshot.weights(self.state.config.slow_start, now);
         let is_usable = |index: &usize| weights.values.get(*index).is_some_and(|weight| *weight > 0);
+        let pools = snapshot.endpoints.iter().map(|state| pool(&state.endpoint));
         EndpointView {
             generation,
-            pools: snapshot
-                .endpoints
-                .iter()
-                .map(|state| pool(&state.endpoint))
-                .collect(),
+            pools: pools.collect(),
             usable_indices: (0..weights.values.len()).filter(is_usable).collect(),
             weights: weights.values,
             valid_until: weights.valid_until,

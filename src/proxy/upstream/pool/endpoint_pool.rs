@@ -124,16 +124,11 @@ impl Pool {
     /// Returns whether a request can be sent now, or a connection can be opened for it. `protocol` is the required HTTP
     /// version, if any.
     pub(crate) fn has_capacity(&self, protocol: Option<HttpVersion>) -> bool {
-        self.http2_conns
-            .borrow_mut()
-            .retain(|connection| !connection.is_unusable());
+        self.http2_conns.borrow_mut().retain(|it| !it.is_unusable());
+        let can_share = |it: &Rc<Http2Connection>| protocol != Some(HttpVersion::Http1) && it.has_capacity();
         // An idle connection that turns out to be closed frees capacity for a new one.
         !self.idle.borrow().is_empty()
-            || self
-                .http2_conns
-                .borrow()
-                .iter()
-                .any(|connection| protocol != Some(HttpVersion::Http1) && connection.has_capacity())
+            || self.http2_conns.borrow().iter().any(can_share)
             || self.may_open(protocol)
     }
 

@@ -266,9 +266,8 @@ impl<'r> Attempts<'r> {
             Err(error) => {
                 pool.record_failure();
                 self.tried.add_unreachable(&pool);
-                let is_free = self
-                    .upstream
-                    .is_uncounted_connect(&self.tried, &error, self.params.started);
+                let started = self.params.started;
+                let is_free = self.upstream.is_uncounted_connect(&self.tried, &error, started);
                 self.attempts_left += u32::from(is_free && self.config().retries.tries > 1);
                 if !error.is_connect_failure() || self.attempts_left == 0 {
                     return Err(error);
@@ -286,9 +285,8 @@ impl<'r> Attempts<'r> {
             let bytes_max = self.config().retries.body_bytes_max;
             self.request.body_mut().enable_replay(bytes_max);
         }
-        let retry_body = self
-            .should_buffer_body(lease)
-            .then(|| RetryBody::new(self.request.body()));
+        let should_buffer = self.should_buffer_body(lease);
+        let retry_body = should_buffer.then(|| RetryBody::new(self.request.body()));
         self.retry_body = retry_body.flatten();
         let (target, path, options) = (lease.pool().target(), &self.params.path, &self.params.options);
         match lease.connection() {
@@ -301,12 +299,8 @@ impl<'r> Attempts<'r> {
                 let mut request = clone_head(&self.request);
                 *request.body_mut() = std::mem::take(self.request.body_mut());
                 target.prepare(&mut request, path, HttpVersion::Http2);
-                Either::Right(boxed(connection.send(
-                    request,
-                    options.interim_responder.clone(),
-                    upload,
-                    now,
-                )))
+                let responder = options.interim_responder.clone();
+                Either::Right(boxed(connection.send(request, responder, upload, now)))
             }
         }
     }
@@ -492,9 +486,8 @@ impl<'r> Attempts<'r> {
 
 /// Returns whether a response is a 408 with `Connection: close`, which servers send when they close an idle connection.
 fn is_idle_timeout(UpstreamResponse { response, lease }: &UpstreamResponse) -> bool {
-    let waits_for_client = lease
-        .upload_progress()
-        .is_some_and(BodyProgress::waits_for_client);
+    let progress = lease.upload_progress();
+    let waits_for_client = progress.is_some_and(BodyProgress::waits_for_client);
     response.status() == StatusCode::REQUEST_TIMEOUT
         && has_connection_close(response.headers())
         && !waits_for_client
