@@ -81,10 +81,8 @@ fn gateway_references(
     let sets = listener_sets::sets_by_parent(objects, notes);
     let mut found = BTreeSet::new();
     for gateway in objects.parse_each::<GatewaySpec>(Kind::Gateway, notes) {
-        if classes
-            .iter()
-            .all(|class| class.name.name != gateway.spec.gateway_class_name)
-        {
+        let mut own_classes = classes.iter();
+        if own_classes.all(|class| class.name.name != gateway.spec.gateway_class_name) {
             continue;
         }
         let own = (Kind::Gateway, &*gateway.name.namespace);

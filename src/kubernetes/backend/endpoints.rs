@@ -108,11 +108,8 @@ fn slice_addresses(
     is_wanted: &dyn Fn(&Endpoint) -> bool,
 ) -> Vec<SocketAddr> {
     let is_same = |name: &Option<String>| name.as_deref().unwrap_or_default() == port.name;
-    let numbers = slice
-        .ports
-        .iter()
-        .filter(|one| is_same(&one.name))
-        .filter_map(|one| one.port);
+    let same_ports = slice.ports.iter().filter(|one| is_same(&one.name));
+    let numbers = same_ports.filter_map(|one| one.port);
     let endpoints = slice.endpoints.iter().filter(|endpoint| is_wanted(endpoint));
     // All addresses of an endpoint belong to one pod.
     let hosts = endpoints.filter_map(|endpoint| endpoint.addresses.first()?.parse::<IpAddr>().ok());

@@ -143,10 +143,8 @@ impl Upstream {
 
 /// Returns the `NAMESPACE_NAME` of the Service from an [`Upstream::name`].
 pub(crate) fn service_key(upstream: &str) -> &str {
-    upstream
-        .match_indices('_')
-        .nth(1)
-        .map_or(upstream, |(end, _)| &upstream[..end])
+    let separator = upstream.match_indices('_').nth(1);
+    separator.map_or(upstream, |(end, _)| &upstream[..end])
 }
 
 /// Formats the configuration's target for a Service port. Its addresses come from [`super::endpoints_with`].

@@ -9,10 +9,8 @@ pub(crate) fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), St
     if !has_name_characters(&name.name) || !has_name_characters(&name.namespace) {
         return Err("names and namespaces can only have lowercase letters, digits, `-` and `.`".to_owned());
     }
-    let mut annotations = object["metadata"]["annotations"]
-        .as_object()
-        .into_iter()
-        .flatten();
+    let annotations = object["metadata"]["annotations"].as_object();
+    let mut annotations = annotations.into_iter().flatten();
     if let Some((key, _)) = annotations.find(|(_, value)| !value.is_string()) {
         return Err(format!(
             "the annotation `{key}` is not a string; put its value in quotes"
@@ -39,10 +37,8 @@ fn validate_ingress(spec: &Value) -> Result<(), String> {
         validate_backend(&spec["defaultBackend"]).map_err(|problem| rejected("defaultBackend", problem))?;
     }
     for (number, rule) in array_items(&spec["rules"]).enumerate() {
-        if rule["host"]
-            .as_str()
-            .is_some_and(|host| host.contains(char::is_uppercase))
-        {
+        let written_host = rule["host"].as_str();
+        if written_host.is_some_and(|host| host.contains(char::is_uppercase)) {
             return Err(rejected(
                 &format!("rules[{number}].host"),
                 "invalid hostname; use lowercase letters",

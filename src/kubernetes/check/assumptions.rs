@@ -29,11 +29,10 @@ pub(crate) fn add_classes(objects: &mut Objects, options: &Options) -> Vec<Strin
         .filter(|class| !has_classes || class.as_deref() == Some("weir"))
     {
         let name = class.as_deref().unwrap_or("nginx");
-        let Some((_, controller)) = REPLACEABLE_CONTROLLERS
+        let mut controllers = REPLACEABLE_CONTROLLERS
             .into_iter()
-            .chain([("weir", &*options.controller)])
-            .find(|(word, _)| name.contains(word))
-        else {
+            .chain([("weir", &*options.controller)]);
+        let Some((_, controller)) = controllers.find(|(word, _)| name.contains(word)) else {
             continue;
         };
         let is_default = ingress_classes.contains(&None) && name == "nginx";
@@ -69,10 +68,10 @@ fn adopt_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> 
         (Kind::IngressClass, "controller"),
         (Kind::GatewayClass, "controllerName"),
     ] {
-        let classes: Vec<_> = objects
+        let classes = objects
             .iter(kind)
-            .map(|(name, class)| (name.clone(), class.to_value()))
-            .collect();
+            .map(|(name, class)| (name.clone(), class.to_value()));
+        let classes: Vec<_> = classes.collect();
         for (name, mut class) in classes {
             let controller = class["spec"][key].as_str().unwrap_or_default();
             if controller != options.controller
@@ -110,10 +109,8 @@ pub(crate) fn missing_objects(objects: &Objects, options: &Options, config: Opti
     if objects.iter(Kind::Ingress).next().is_none() {
         referenced.remove(&(Kind::ConfigMap, options.nginx_config_map.name()));
     }
-    let targets = config
-        .iter()
-        .flat_map(|config| &config.upstreams)
-        .flat_map(|one| &one.targets);
+    let upstreams = config.iter().flat_map(|config| &config.upstreams);
+    let targets = upstreams.flat_map(|one| &one.targets);
     let services = targets.filter_map(|target| parse_target(target.service.as_deref()?));
     referenced.extend(services.map(|(name, _)| (Kind::Service, name)));
     let missing = referenced

@@ -53,10 +53,8 @@ impl<'a> Findings<'a> {
         }
         for gap in &translation.unenforced {
             // Events usually report the same problems.
-            findings
-                .problems
-                .entry((gap.kind, &gap.name))
-                .or_insert_with(|| vec![&gap.message]);
+            let problems = findings.problems.entry((gap.kind, &gap.name));
+            problems.or_insert_with(|| vec![&gap.message]);
         }
         findings
     }
@@ -145,10 +143,8 @@ impl<'a> Findings<'a> {
 /// Returns the result and reason for an Ingress that Weir does not adopt. One that seems to be written for ingress-nginx counts
 /// as closed, because it would lose its controller.
 fn unadopted_ingress(ingress: &serde_json::Value) -> (CheckResult, String) {
-    let mut annotations = ingress["metadata"]["annotations"]
-        .as_object()
-        .into_iter()
-        .flatten();
+    let annotations = ingress["metadata"]["annotations"].as_object();
+    let mut annotations = annotations.into_iter().flatten();
     let has_annotations = annotations.any(|(key, _)| key.starts_with(NGINX_PREFIX));
     let (is_for_nginx, reason) = match assumptions::ingress_class(ingress) {
         None => (

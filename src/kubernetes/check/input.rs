@@ -179,10 +179,8 @@ fn normalize(kind: Kind, mut object: Value) -> Value {
 
 /// Replaces nulls in a map of strings with empty strings, as the API server does.
 fn empty_null_strings(map: Option<&mut Value>) {
-    let values = map
-        .and_then(Value::as_object_mut)
-        .into_iter()
-        .flat_map(|map| map.values_mut());
+    let maps = map.and_then(Value::as_object_mut).into_iter();
+    let values = maps.flat_map(|map| map.values_mut());
     values
         .filter(|value| value.is_null())
         .for_each(|value| *value = "".into());

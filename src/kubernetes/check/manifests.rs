@@ -42,10 +42,8 @@ impl Manifests {
                         object["metadata"]["creationTimestamp"] = self.creation_time(kind, &name).into();
                     }
                     let object = object.into();
-                    let differs = self
-                        .objects
-                        .get(kind, &name)
-                        .is_some_and(|known| *known != object);
+                    let existing = self.objects.get(kind, &name);
+                    let differs = existing.is_some_and(|known| *known != object);
                     let previous = self.sources.insert((kind, name.clone()), source.to_owned());
                     if let Some(previous) = previous.filter(|_| differs) {
                         self.warnings.push(format!(

@@ -57,11 +57,8 @@ impl Action {
             return Err(unsupported(message));
         }
         let has = |key| {
-            action
-                .filters
-                .forward_settings
-                .iter()
-                .any(|(known, _)| *known == key)
+            let mut settings = action.filters.forward_settings.iter();
+            settings.any(|(known, _)| *known == key)
         };
         if action.filters.redirect.is_some() && has("rewrite") {
             let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";

@@ -125,10 +125,8 @@ pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
     if is_any(&spec.allow_origins) && !spec.allow_credentials {
         item.put("origins", Item::texts(origin, ["*"]));
     } else {
-        let origins = spec
-            .allow_origins
-            .iter()
-            .map(|text| cors_origin_match(text, origin));
+        let origins = spec.allow_origins.iter();
+        let origins = origins.map(|text| cors_origin_match(text, origin));
         item.put("origins", Item::list(origin, origins));
     }
     // Methods that need no preflight are always allowed (Fetch standard, CORS-safelisted method).

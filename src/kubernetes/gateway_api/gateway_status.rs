@@ -214,10 +214,8 @@ fn listener_conditions(listener: &Listener, service: &ServiceState) -> Vec<Condi
     let accepted = problem.or(unavailable.as_ref());
     let invalid = Problem::new("Invalid", "the listener is invalid; see its other conditions");
     // The conformance suite expects the conflict as the reason, but only in a ListenerSet.
-    let conflict = listener
-        .conflict
-        .as_ref()
-        .filter(|_| listener.set_index.is_some());
+    let conflict = listener.conflict.as_ref();
+    let conflict = conflict.filter(|_| listener.set_index.is_some());
     let unserved = Some(&invalid).filter(|_| !is_served(listener, service));
     let mut conditions = vec![
         Condition::new("Accepted", accepted),

@@ -132,10 +132,8 @@ impl<'o> Gateway<'o> {
 
     /// Returns the listeners of the `ListenerSet` with index `set`, or the Gateway's own for `None`, with their indexes.
     pub(crate) fn listeners_of(&self, set: Option<usize>) -> impl Iterator<Item = (usize, &Listener)> {
-        self.listeners
-            .iter()
-            .enumerate()
-            .filter(move |(_, one)| one.set_index == set)
+        let listeners = self.listeners.iter().enumerate();
+        listeners.filter(move |(_, one)| one.set_index == set)
     }
 
     /// Returns the kind and name of the `ListenerSet` with index `set`, or of the Gateway for `None`.

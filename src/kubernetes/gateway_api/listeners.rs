@@ -149,10 +149,9 @@ fn kinds(named: &[gateway::GroupKind], protocol: Option<Protocol>) -> (Vec<Kind>
         match ROUTE_KINDS.into_iter().find(is_named) {
             Some(kind) => kinds.push(kind),
             None => {
-                let message = format!(
-                    "route kind {} in group `{group}` is not supported by this listener",
-                    one.kind
-                );
+                let kind = &one.kind;
+                let message =
+                    format!("route kind {kind} in group `{group}` is not supported by this listener");
                 problem.get_or_insert(Problem::new("InvalidRouteKinds", message));
             }
         }

@@ -42,10 +42,8 @@ pub(crate) fn route_status(
 
 /// Returns the `PartiallyInvalid` condition if some rules of the route are dropped.
 fn partially_invalid(route: &Route<'_>) -> Option<Condition> {
-    let broken = route
-        .rules
-        .iter()
-        .filter_map(|rule| Some((&rule.label, rule.problem.as_ref()?)));
+    let rules = route.rules.iter();
+    let broken = rules.filter_map(|rule| Some((&rule.label, rule.problem.as_ref()?)));
     let messages: Vec<_> = broken
         .map(|(label, problem)| format!("Dropped Rule {label}: {}", problem.message))
         .collect();

@@ -67,10 +67,8 @@ fn route<'o, R: Default + Clone>(
         origin: &origin,
         resolver: backends,
     };
-    let written = object
-        .spec
-        .rules
-        .unwrap_or_else(|| vec![Lenient::Valid(R::default())]);
+    let written = object.spec.rules;
+    let written = written.unwrap_or_else(|| vec![Lenient::Valid(R::default())]);
     let mut unresolved = Vec::new();
     let mut services = BTreeSet::new();
     let mut rules: Vec<Rule> = Vec::with_capacity(written.len());

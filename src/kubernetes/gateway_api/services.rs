@@ -64,24 +64,22 @@ pub(crate) fn service_states(
     let mut taken: BTreeSet<u16> = existing.values().flat_map(pod_ports).collect();
     taken.extend(&options.reserved_ports);
     let mut assigned = options.reserved_ports.clone();
-    let mut states: Vec<_> = gateways
-        .iter()
-        .map(|gateway| {
-            let service = existing.get(&*service_name(gateway.object.name, options));
-            let mut ports = service.map(recorded).unwrap_or_default();
-            let wanted = gateway_ports(gateway);
-            ports.retain(|port, _| wanted.contains(port));
-            let is_reserved = |port: &&u16| options.reserved_ports.contains(port);
-            let blocked_ports = ports.values().filter(is_reserved).copied().collect();
-            ports.retain(|_, pod_port| assigned.insert(*pod_port));
-            ServiceState {
-                blocked_ports,
-                ports,
-                addresses: service.map(addresses).unwrap_or_default(),
-                is_internal: service.is_some_and(|service| service.spec.r#type != "LoadBalancer"),
-            }
-        })
-        .collect();
+    let states = gateways.iter().map(|gateway| {
+        let service = existing.get(&*service_name(gateway.object.name, options));
+        let mut ports = service.map(recorded).unwrap_or_default();
+        let wanted = gateway_ports(gateway);
+        ports.retain(|port, _| wanted.contains(port));
+        let is_reserved = |port: &&u16| options.reserved_ports.contains(port);
+        let blocked_ports = ports.values().filter(is_reserved).copied().collect();
+        ports.retain(|_, pod_port| assigned.insert(*pod_port));
+        ServiceState {
+            blocked_ports,
+            ports,
+            addresses: service.map(addresses).unwrap_or_default(),
+            is_internal: service.is_some_and(|service| service.spec.r#type != "LoadBalancer"),
+        }
+    });
+    let mut states: Vec<_> = states.collect();
     let mut free = POD_PORTS;
     for (gateway, state) in gateways.iter().zip(&mut states) {
         for port in gateway_ports(gateway) {
@@ -199,10 +197,8 @@ pub(crate) fn ignored_metadata_warning(
     let annotations = infrastructure.annotations.iter();
     let annotations = annotations.filter(|(key, value)| options.service_annotations.get(*key) != Some(value));
     let keys = annotations.chain(&infrastructure.labels).map(|(key, _)| key);
-    let ignored: Vec<_> = keys
-        .filter(|key| !is_allowed_metadata_key(key, options))
-        .map(|key| format!("`{key}`"))
-        .collect();
+    let ignored = keys.filter(|key| !is_allowed_metadata_key(key, options));
+    let ignored: Vec<_> = ignored.map(|key| format!("`{key}`")).collect();
     let message = format!(
         "{} in `infrastructure` is ignored; the operator can allow it with `kubernetes.service.gateway_keys`",
         ignored.join(", ")

@@ -63,11 +63,8 @@ impl TlsPolicies<'_> {
             let targets = policy.object.spec.target_refs.iter();
             let targets = targets.filter(|target| is_service(target));
             let services = targets.map(|target| Name::new(&*policy.object.name.namespace, &*target.name));
-            let indexes: BTreeSet<usize> = services
-                .filter_map(|service| ancestors.get(&service))
-                .flatten()
-                .copied()
-                .collect();
+            let indexes = services.filter_map(|service| ancestors.get(&service));
+            let indexes: BTreeSet<usize> = indexes.flatten().copied().collect();
             let users = indexes.into_iter().map(|index| &gateways[index]);
             policy_status(policy, users, options)
         };

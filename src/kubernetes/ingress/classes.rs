@@ -28,14 +28,10 @@ impl Classes {
             .into_iter()
             .filter(|(name, _)| options.take_over.contains(*name));
         let others: Vec<_> = others.collect();
-        let mut by_name: BTreeMap<_, _> = others
-            .iter()
-            .map(|(name, _)| ((*name).to_owned(), *name))
-            .collect();
-        let known: Vec<_> = others
-            .into_iter()
-            .chain([("weir", &*options.controller)])
-            .collect();
+        let by_name = others.iter().map(|(name, _)| ((*name).to_owned(), *name));
+        let mut by_name: BTreeMap<_, _> = by_name.collect();
+        let known = others.into_iter().chain([("weir", &*options.controller)]);
+        let known: Vec<_> = known.collect();
         let mut default = None;
         for class in objects.parse_all::<IngressClassSpec>(Kind::IngressClass, notes) {
             let adopted = known

@@ -83,10 +83,8 @@ fn has_flag(ingress: &Ingress<'_>, flag: &str) -> bool {
 
 /// Returns the differences that apply to all Ingresses of ingress-nginx.
 pub(crate) fn common_differences() -> impl Iterator<Item = &'static str> {
-    DIFFERENCES
-        .iter()
-        .filter(|row| matches!(row.scope, All))
-        .map(|row| row.text)
+    let common = DIFFERENCES.iter().filter(|row| matches!(row.scope, All));
+    common.map(|row| row.text)
 }
 
 /// Returns the additional differences for an Ingress of ingress-nginx with these `paths`.

@@ -159,19 +159,13 @@ impl<'i> Hosts<'i> {
                     continue;
                 };
                 if ingress.may_restrict_access() {
-                    let others = groups
-                        .iter_mut()
-                        .filter(|(group, host)| **group != local && host.tenant == tenant);
+                    let others = groups.iter_mut().filter(|(group, _)| **group != local);
+                    let others = others.filter(|(_, host)| host.tenant == tenant);
                     others.for_each(|(_, host)| host.passthrough.add_protected(ingress));
                 }
                 // A namespace that moves an Ingress from ingress-nginx to another class keeps the settings of the host.
-                let keys = [
-                    local,
-                    MergeGroup {
-                        is_nginx: false,
-                        namespace,
-                    },
-                ];
+                let is_nginx = false;
+                let keys = [local, MergeGroup { is_nginx, namespace }];
                 if let (true, Some(nginx), Some(other)) =
                     (local.is_nginx, groups.get(&keys[0]), groups.get(&keys[1]))
                 {
@@ -267,9 +261,8 @@ impl<'i> HostSettings<'i> {
         }
         self.age_rank.get_or_insert(ingress.age_rank);
         for path in paths {
-            self.path_owners
-                .entry(path_owner_key(path))
-                .or_insert((ingress, path));
+            let key = path_owner_key(path);
+            self.path_owners.entry(key).or_insert((ingress, path));
         }
         if ingress.object.spec.default_backend.is_some() {
             self.default_backend_owner.get_or_insert(ingress.object.name);
@@ -281,10 +274,8 @@ impl<'i> HostSettings<'i> {
         self.has_catch_all |= ingress.object.spec.default_backend.is_some()
             || paths.iter().any(|one| is_root(one) && one.path_type != "Exact");
         self.passthrough.add(ingress, paths);
-        self.has_regex_paths |= options.uses_regex
-            || paths
-                .iter()
-                .any(|path| options.rewrite_target_for(path).is_some());
+        let is_rewritten = |path: &IngressPath| options.rewrite_target_for(path).is_some();
+        self.has_regex_paths |= options.uses_regex || paths.iter().any(is_rewritten);
         self.has_tls |= ingress.has_tls_for(name);
         self.tls_age_rank = self.tls_age_rank.or(self.has_tls.then_some(ingress.age_rank));
         self.may_redirect |= self.has_tls || options.is_https_forced;
@@ -301,19 +292,15 @@ impl<'i> HostSettings<'i> {
         path: Option<&'i IngressPath>,
     ) -> Option<&'i Name> {
         let owner = match path {
-            Some(path) => self
-                .path_owners
-                .get(&path_owner_key(path))
-                .and_then(|(owner, owner_path)| {
-                    // In other classes, the route table resolves equal paths, which may differ in their conditions.
-                    let would_expose = owner_path.path_type != path.path_type && owner.may_restrict_access();
-                    (ingress.options.is_nginx || would_expose).then_some(owner.object.name)
-                }),
+            Some(path) => {
+                let (owner, owner_path) = self.path_owners.get(&path_owner_key(path))?;
+                // In other classes, the route table resolves equal paths, which may differ in their conditions.
+                let would_expose = owner_path.path_type != path.path_type && owner.may_restrict_access();
+                (ingress.options.is_nginx || would_expose).then_some(owner.object.name)
+            }
             None => {
-                let root = self
-                    .path_owners
-                    .get(&("/", false))
-                    .map(|(owner, _)| owner.object.name);
+                let root = self.path_owners.get(&("/", false));
+                let root = root.map(|(owner, _)| owner.object.name);
                 root.or(self.default_backend_owner)
                     .filter(|_| ingress.options.is_nginx)
             }

@@ -51,10 +51,8 @@ impl<'i> Passthrough<'i> {
                 "the older Ingress `{prior_owner}` shares the host from another namespace"
             ));
         }
-        let owner = self
-            .owner
-            .or(self.fallback_ingress)
-            .ok_or("the host has no path `/`")?;
+        let owner = self.owner.or(self.fallback_ingress);
+        let owner = owner.ok_or("the host has no path `/`")?;
         for ingress in &self.ingresses {
             let name = ingress.object.name;
             if name.namespace != owner.namespace {

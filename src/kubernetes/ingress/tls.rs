@@ -39,9 +39,8 @@ impl Ingresses<'_> {
                 served.contains(&host) || host.covering_wildcards().iter().any(|one| served.contains(one))
             })
         };
-        for Ingress { object, options, .. } in
-            self.all.iter().filter(|ingress| !ingress.options.is_passthrough)
-        {
+        let terminating = self.all.iter().filter(|ingress| !ingress.options.is_passthrough);
+        for Ingress { object, options, .. } in terminating {
             let mut hosts = object.spec.rules.iter().map(|rule| &rule.host);
             if options.is_nginx
                 && options.is_https_forced

@@ -86,10 +86,9 @@ impl Consumers {
                         continue;
                     }
                     // These run before the consumer is known.
-                    Ok(plugin) => format!(
-                        "plugin `{}` cannot be scoped to a consumer; the reference is ignored",
-                        plugin.1
-                    ),
+                    Ok((_, plugin)) => {
+                        format!("plugin `{plugin}` cannot be scoped to a consumer; the reference is ignored")
+                    }
                     Err(_) => {
                         consumers.with_missing_plugin.insert((scope_key, name.to_owned()));
                         let subject = if scope_key == "consumer" {
@@ -149,10 +148,8 @@ impl Consumers {
         let name = &plugin.1;
         let message = || format!("plugin `{name}` is not scoped to this consumer or group {reason}");
         let references = self.plugin_referrers.get(plugin).into_iter().flatten();
-        references
-            .filter(|(.., caller)| !self.is_scoped_by(caller, plugin, namespace))
-            .map(|(.., caller)| (caller.clone(), message()))
-            .collect()
+        let unscoped = references.filter(|(.., caller)| !self.is_scoped_by(caller, plugin, namespace));
+        unscoped.map(|(.., caller)| (caller.clone(), message())).collect()
     }
 
     /// Returns the clients that `plugin` applies to on a route. Only references from `namespace` count.
@@ -187,9 +184,8 @@ impl Consumers {
             (*scope_key == "consumer" || !with_consumers.contains(&caller.1.namespace))
                 && !invalid.contains_key(caller)
         });
-        named
-            .map(|(scope_key, name, _)| Some((*scope_key, name.clone())))
-            .collect()
+        let scopes = named.map(|(scope_key, name, _)| Some((*scope_key, name.clone())));
+        scopes.collect()
     }
 
     /// Returns the plugins that consumers and groups reference.
@@ -250,11 +246,8 @@ fn consumer_item(
     put_unless_empty(&mut item, "groups", Item::texts(origin, groups));
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     let key = (Kind::KongConsumer, object.name.clone());
-    let lacks = |scope_key, name: &str| {
-        consumers
-            .with_missing_plugin
-            .contains(&(scope_key, name.to_owned()))
-    };
+    let incomplete = &consumers.with_missing_plugin;
+    let lacks = |scope_key, name: &str| incomplete.contains(&(scope_key, name.to_owned()));
     // The reasons why the consumer must not authenticate.
     let mut blockers = Vec::new();
     if lacks("consumer", object.spec.name()) || groups.iter().any(|group| lacks("consumer_group", group)) {
@@ -264,9 +257,8 @@ fn consumer_item(
         let name = Name::new(&*object.name.namespace, &**secret);
         let texts = objects.parse::<DataObject>(Kind::Secret, &name);
         let list = texts.as_ref().and_then(credential_list);
-        if let Some((list, credential_item)) = list
-            .zip(texts)
-            .and_then(|(list, texts)| Some((list, credential_item(&texts, list, origin)?)))
+        if let (Some(list), Some(texts)) = (list, texts)
+            && let Some(credential_item) = credential_item(&texts, list, origin)
         {
             by_kind.entry(list).or_default().push(credential_item);
         } else if list.is_some_and(|list| list != ACLS_KEY) {

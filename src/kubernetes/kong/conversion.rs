@@ -90,10 +90,8 @@ impl KongConfig {
         let is_valid = |key: &ObjectKey| self.object_problems.get(key).is_some_and(Option::is_none);
         // An unsupported plugin closes its routes, with a response that has the plugin as its origin.
         let routes = elements_at(&converted.document, "routes");
-        let closing: BTreeSet<_> = routes
-            .iter()
-            .filter_map(|route| origin_key(route.get("respond")?.origin()))
-            .collect();
+        let closed_by = |route: &Item| origin_key(route.get("respond")?.origin());
+        let closing: BTreeSet<_> = routes.iter().filter_map(closed_by).collect();
         let findings = converted.findings.iter().filter_map(|finding| {
             let key = origin_key(&finding.origin)?;
             // These findings about limits are informational: a limit that is overridden, or that counts only admitted requests.
@@ -114,10 +112,8 @@ impl KongConfig {
         let mut closed = Item::section(&Origin::Nowhere);
         closed.put("respond", section_of(&Origin::Nowhere, &[("status", &503)]));
         self.plugin_set_settings = vec![closed; builder.plugin_sets.len()];
-        if let (Some(plain), None) = (
-            self.plugin_set_settings.first_mut(),
-            builder.plugins.global().next(),
-        ) {
+        let first_global = builder.plugins.global().next();
+        if let (Some(plain), None) = (self.plugin_set_settings.first_mut(), first_global) {
             *plain = Item::section(&Origin::Nowhere);
         }
         let message = format!(
@@ -193,9 +189,8 @@ impl KongConfig {
 
     /// Returns the route settings of the plugin set at index `class`, if it has any.
     pub(crate) fn route_settings(&self, class: usize) -> Option<&Item> {
-        self.plugin_set_settings
-            .get(class)
-            .filter(|settings| !settings.is_empty())
+        let settings = self.plugin_set_settings.get(class);
+        settings.filter(|settings| !settings.is_empty())
     }
 
     /// Whether routes with the plugin set at index `class` require authentication.
@@ -209,12 +204,8 @@ impl KongConfig {
     /// Returns the rate limit rules. `names` maps each plugin set to the names of its proxy routes.
     pub(crate) fn to_rules(&self, names: &BTreeMap<usize, Vec<&str>>) -> Vec<Item> {
         let rules = self.rules.iter().filter_map(|rule| {
-            let routes = rule
-                .plugin_sets
-                .iter()
-                .filter_map(|class| names.get(class))
-                .flatten();
-            let routes: Vec<_> = routes.collect();
+            let routes = rule.plugin_sets.iter().filter_map(|class| names.get(class));
+            let routes: Vec<_> = routes.flatten().collect();
             let mut item = rule.item.clone();
             item.put("route", Item::texts(rule.item.origin(), routes.iter()));
             (!routes.is_empty()).then_some(item)
@@ -241,10 +232,9 @@ fn rule_name((_, name): &ObjectKey, level: PluginLevel, selector: Option<&str>) 
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-.".contains(c);
         let readable = selector.replace(|c: char| !is_plain(c), "-");
         let consumer = selector.split_once(':').map_or(selector, |(_, name)| name);
-        let part = if consumer.chars().all(is_plain) {
-            readable
-        } else {
-            with_hash(&readable, selector)
+        let part = match consumer.chars().all(is_plain) {
+            true => readable,
+            false => with_hash(&readable, selector),
         };
         text.push_str(&format!("_{part}"));
     }

@@ -83,12 +83,8 @@ impl KongFileBuilder<'_> {
                 }
             }
         }
-        for (number, _) in self
-            .plugin_sets
-            .iter()
-            .enumerate()
-            .filter(|(_, class)| class.rejects_all)
-        {
+        let numbered_sets = self.plugin_sets.iter().enumerate();
+        for (number, _) in numbered_sets.filter(|(_, class)| class.rejects_all) {
             let route = format!("r{number}");
             plugin_instances.push(section_of(
                 &Origin::Nowhere,
@@ -140,10 +136,8 @@ impl KongFileBuilder<'_> {
             "Invalid",
             errors.as_slice().first().map(error_message).unwrap_or_default(),
         );
-        let mut others = self
-            .used_objects(levels)
-            .into_iter()
-            .filter(|key| !invalid.contains_key(key));
+        let used_objects = self.used_objects(levels).into_iter();
+        let mut others = used_objects.filter(|key| !invalid.contains_key(key));
         let key = others.find(|key| {
             let mut invalid = invalid.clone();
             invalid.insert(key.clone(), problem.clone());
@@ -157,10 +151,7 @@ impl KongFileBuilder<'_> {
     pub(super) fn used_objects(&self, levels: &PluginLevels) -> BTreeSet<ObjectKey> {
         let attached = levels.keys().map(|(_, key)| key);
         let others = self.plugins.global().chain(self.consumers.plugins());
-        attached
-            .chain(others)
-            .chain(self.consumers.keys())
-            .cloned()
-            .collect()
+        let used_keys = attached.chain(others).chain(self.consumers.keys());
+        used_keys.cloned().collect()
     }
 }

@@ -32,10 +32,8 @@ pub(crate) fn merge_plugin_settings(route: &mut Item, settings: &Item) {
             }
         }
     }
-    for (key, added) in settings
-        .entries()
-        .filter(|(key, _)| forwards || !FORWARDING_KEYS.contains(key))
-    {
+    let entries = settings.entries();
+    for (key, added) in entries.filter(|(key, _)| forwards || !FORWARDING_KEYS.contains(key)) {
         let existing = route.get(key).filter(|existing| existing.as_text().is_none());
         let merged = match existing.cloned() {
             Some(existing) if added.as_text().is_none() && MODIFIER_KEYS.contains(&key) => {
@@ -43,10 +41,8 @@ pub(crate) fn merge_plugin_settings(route: &mut Item, settings: &Item) {
             }
             Some(mut existing) if added.as_text().is_none() && key == "rewrite" => {
                 // Only one of the two rewrites may change the path.
-                if added
-                    .keys()
-                    .any(|part| matches!(part, "prefix" | "path" | "regex"))
-                {
+                let mut parts = added.keys();
+                if parts.any(|part| matches!(part, "prefix" | "path" | "regex")) {
                     for part in ["prefix", "path", "regex", "replacement"] {
                         existing.take(part);
                     }

@@ -117,9 +117,8 @@ fn route_hosts(
         let read =
             |text| Hostname::parse(text).ok_or_else(|| format!("`{PREFIX}snis`: invalid hostname `{text}`"));
         let names = split_list(names).map(read).collect::<Result<Vec<_>, _>>()?;
-        let shared = hosts
-            .iter()
-            .flat_map(|host| names.iter().filter_map(|name| host.intersection(name)));
+        let own_hosts = hosts.iter();
+        let shared = own_hosts.flat_map(|host| names.iter().filter_map(|name| host.intersection(name)));
         hosts = shared.cloned().collect();
         if hosts.is_empty() {
             return Err(format!("`{PREFIX}snis` matches none of the route's hostnames"));
@@ -149,9 +148,8 @@ fn narrow_matches(
             continue;
         }
         if matches.is_empty() {
-            return Err(format!(
-                "{annotation} excludes every request that the rule matches"
-            ));
+            let problem = format!("{annotation} excludes every request that the rule matches");
+            return Err(problem);
         }
         applied.push(annotation);
     }
@@ -237,9 +235,8 @@ fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
     let all = |test: fn(&Path) -> bool| rule.matches.iter().all(|one| test(&one.path));
     let keys = &mut rule.action.filters.forward_settings;
     let changes_path = |item: &Item| item.get("prefix").or(item.get("path")).is_some();
-    let is_rewritten = keys
-        .iter()
-        .any(|(key, item)| *key == "rewrite" && changes_path(item));
+    let mut rewrites = keys.iter().filter(|(key, _)| *key == "rewrite");
+    let is_rewritten = rewrites.any(|(_, item)| changes_path(item));
     if is_rewritten || all(|path| matches!(path, Path::Prefix(path) if path == "/")) {
         return None;
     }

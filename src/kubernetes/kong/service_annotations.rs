@@ -36,10 +36,8 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
         prepend_path(rule, &path, origin);
     }
     let filters = &mut rule.action.filters;
-    let has_host = filters
-        .forward_settings
-        .iter()
-        .any(|(key, item)| *key == "rewrite" && item.get("host").is_some());
+    let mut settings = filters.forward_settings.iter();
+    let has_host = settings.any(|(key, item)| *key == "rewrite" && item.get("host").is_some());
     match host {
         _ if preserves_host || has_host => {}
         Some(host) => filters.rewrite(origin).set("host", host),
@@ -52,10 +50,8 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
 /// Prepends `base` to the path that the rule would otherwise forward.
 fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
     let filters = &mut rule.action.filters;
-    let strips = filters
-        .forward_settings
-        .iter()
-        .any(|(key, _)| *key == "strip_prefix");
+    let mut settings = filters.forward_settings.iter();
+    let strips = settings.any(|(key, _)| *key == "strip_prefix");
     filters.forward_settings.retain(|(key, _)| *key != "strip_prefix");
     let rewrite = filters.rewrite(origin);
     let text = |rewrite: &Item, key| text_at(rewrite, key).map(str::to_owned);

@@ -86,10 +86,8 @@ impl<'o> LimitPolicies<'o> {
     pub(crate) fn has_policy_for(&self, route: &Route<'_>) -> bool {
         let sections = route.rules.iter().map(|rule| Some(&*rule.label)).chain([None]);
         let of_route = sections.flat_map(|section| self.for_target(route.kind, route.name, section));
-        let of_services = route
-            .services
-            .iter()
-            .flat_map(|service| self.for_target(Kind::Service, service, None));
+        let services = route.services.iter();
+        let of_services = services.flat_map(|service| self.for_target(Kind::Service, service, None));
         let mut rules = of_route
             .chain(of_services)
             .flat_map(|(policy, _)| &self.policies[policy].rules);

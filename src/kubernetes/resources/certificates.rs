@@ -187,9 +187,8 @@ impl CertificateLoader<'_> {
 
 /// Returns the PEM in `text`, without any leading comments and without byte order marks.
 fn extract_pem(text: Vec<u8>) -> Option<String> {
-    let text = String::from_utf8(text)
-        .ok()
-        .filter(|text| text.len() <= PEM_BYTES_MAX)?;
+    let utf8_text = String::from_utf8(text).ok();
+    let text = utf8_text.filter(|text| text.len() <= PEM_BYTES_MAX)?;
     Some(text[text.find("-----BEGIN")?..].replace('\u{feff}', ""))
 }
 
@@ -214,9 +213,7 @@ fn check_key_pair(cert: &str, key: &str) -> Result<(), String> {
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes());
     let key = key.map_err(|error| format!("`tls.key` contains no private key: {error}"))?;
     weir_tls::certified_key(chain, key).map(|_| ()).map_err(|error| {
-        format!(
-            "`tls.key` cannot be used with `tls.crt`: {}",
-            weir_tls::explain(&error)
-        )
+        let reason = weir_tls::explain(&error);
+        format!("`tls.key` cannot be used with `tls.crt`: {reason}")
     })
 }

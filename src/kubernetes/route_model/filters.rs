@@ -19,10 +19,8 @@ pub(crate) struct Filters {
 impl Filters {
     /// Returns the `rewrite` section, adding it if there is none. The caller must not leave it empty.
     pub(crate) fn rewrite(&mut self, origin: &Origin) -> &mut Item {
-        let index = self
-            .forward_settings
-            .iter()
-            .position(|(key, _)| *key == "rewrite");
+        let mut settings = self.forward_settings.iter();
+        let index = settings.position(|(key, _)| *key == "rewrite");
         let index = index.unwrap_or_else(|| {
             self.forward_settings.push(("rewrite", Item::section(origin)));
             self.forward_settings.len() - 1

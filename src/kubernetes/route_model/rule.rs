@@ -133,11 +133,8 @@ impl Action {
 
     /// Returns the regular expression of the path rewrite or redirect, if there is one.
     pub(crate) fn path_pattern(&self) -> Option<&str> {
-        let rewrite = self
-            .filters
-            .forward_settings
-            .iter()
-            .find(|(key, _)| *key == "rewrite");
+        let mut settings = self.filters.forward_settings.iter();
+        let rewrite = settings.find(|(key, _)| *key == "rewrite");
         let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
         text_at(redirect.or(rewrite.map(|(_, item)| item))?, "regex")
     }

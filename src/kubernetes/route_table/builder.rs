@@ -49,17 +49,14 @@ pub(crate) fn build<'r>(
     };
     let mut table = RouteTable::default();
     let mut sockets = sockets(gateways, entrances, &mut table.unserved_gateways);
-    let mut claims: Vec<HostClaims> = sockets
-        .iter()
-        .map(|socket| HostClaims::new(socket, gateways, routes, attachments))
-        .collect();
+    let claims_of = |socket: &GatewayPort| HostClaims::new(socket, gateways, routes, attachments);
+    let mut claims: Vec<HostClaims> = sockets.iter().map(claims_of).collect();
     let mut wanted = Vec::new();
     for (position, route) in routes.iter().enumerate() {
         for (index, rule) in route.rules.iter().enumerate() {
             let variants = variants(position, rule, &sockets, &mut claims, &of_host);
-            let new: Vec<_> = variants
-                .into_iter()
-                .enumerate()
+            let numbered = variants.into_iter().enumerate();
+            let new: Vec<_> = numbered
                 .map(|(number, (variant, listeners))| ProxyRoute {
                     source_rule: Some((position, index)),
                     ..proxy_route((route, rule), number, variant, listeners, gateways)
@@ -217,10 +214,8 @@ fn proxy_route<'r>(
     if number > 0 {
         name.push_str(&format!("_{number}"));
     }
-    let matches = variant
-        .match_indexes
-        .iter()
-        .filter_map(|at| rule.matches.get(*at));
+    let indexes = variant.match_indexes.iter();
+    let matches = indexes.filter_map(|at| rule.matches.get(*at));
     ProxyRoute {
         counter_key: (key != name).then_some(key),
         name,

@@ -65,11 +65,8 @@ impl Capacity {
             patterns.values().filter(|pattern| pattern.is_large()).count(),
             upstreams.len(),
         ];
-        if needed
-            .iter()
-            .zip(&self.remaining)
-            .any(|(needed, left)| needed > left)
-        {
+        let mut amounts = needed.iter().zip(&self.remaining);
+        if amounts.any(|(needed, left)| needed > left) {
             return false;
         }
         for (left, needed) in self.remaining.iter_mut().zip(needed) {

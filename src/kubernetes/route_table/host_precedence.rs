@@ -154,10 +154,8 @@ fn priorities(
     if is_host_order_enough {
         return BTreeMap::new();
     }
-    let levels: BTreeSet<HostPrecedence> = all()
-        .map(|(_, level)| *level)
-        .chain(closed.values().copied())
-        .collect();
+    let levels = all().map(|(_, level)| *level);
+    let levels: BTreeSet<HostPrecedence> = levels.chain(closed.values().copied()).collect();
     let numbered = levels.into_iter().enumerate();
     let numbered = numbered.map(|(number, level)| {
         let priority = u16::try_from(number.min(PRIORITY_MAX)).unwrap_or_default();

@@ -160,10 +160,9 @@ impl RouteTable<'_> {
         document.put("upstreams", Item::list(&origin, upstreams));
         let routes = self.routes.iter().map(|route| {
             let item = route.to_item(kong);
-            if is_closed(route) {
-                closed_route(&item)
-            } else {
-                item
+            match is_closed(route) {
+                true => closed_route(&item),
+                false => item,
             }
         });
         let mut routes: Vec<Item> = routes.collect();
@@ -186,9 +185,8 @@ impl ProxyRoute<'_> {
         let to_item = |one: &Match| one.to_item(&self.origin, self.priority);
         let matches = self.matches.iter().map(to_item);
         item.put("matches", Item::list(&self.origin, matches));
-        let kong = kong
-            .route_settings(self.plugin_set)
-            .filter(|_| self.source_rule.is_some());
+        let kong = kong.route_settings(self.plugin_set);
+        let kong = kong.filter(|_| self.source_rule.is_some());
         let is_answered = kong.is_some_and(|kong| kong.get("respond").or(kong.get("redirect")).is_some());
         if is_answered {
             self.action.add_common_settings(&mut item);

@@ -42,18 +42,14 @@ impl RouteOutcomes {
         let mut outcomes = BTreeMap::<_, RouteOutcome>::new();
         for (index, (route, parents)) in routes.iter().zip(attachments).enumerate() {
             let is_attached = parents.iter().any(|parent| parent.listeners.is_ok());
-            let fits = table
-                .omitted_rules
-                .range((index, 0)..(index + 1, 0))
-                .next()
-                .is_none();
+            let mut omitted = table.omitted_rules.range((index, 0)..(index + 1, 0));
+            let fits = omitted.next().is_none();
             let outcome = outcomes.entry(route.key()).or_default();
             outcome.is_accepted |= is_attached && fits && route.rejection().is_none();
         }
         let fails = |action: &RouteAction| matches!(action, RouteAction::Respond(response) if response.status.is_server_error());
-        let served: BTreeMap<_, _> = config
-            .routes
-            .iter()
+        let config_routes = config.routes.iter();
+        let served: BTreeMap<_, _> = config_routes
             .map(|route| (&*route.name, fails(&route.action)))
             .collect();
         for one in &table.routes {

@@ -204,12 +204,8 @@ fn run_pipeline(
     }
     collector.extend(policies.statuses(&routes, &attachments, &gateways, options));
     collector.extend(limits.statuses((&effects, &diagnostics.unenforced), &gateways, objects, options));
-    let kong_statuses = kong::statuses(
-        &kong_config.object_problems,
-        &diagnostics.unenforced,
-        objects,
-        options,
-    );
+    let kong_problems = &kong_config.object_problems;
+    let kong_statuses = kong::statuses(kong_problems, &diagnostics.unenforced, objects, options);
     collector.extend(kong_statuses);
     // After the statuses: a missing target does not affect the conditions of the other targets.
     limits.report_targets(objects, &mut diagnostics.unenforced);
@@ -263,10 +259,8 @@ fn report_rejections(
             },
         }
     }
-    let rejected = routes
-        .iter()
-        .filter_map(|route| Some((route.source_rule?, by_route.remove(&route.name)?)));
-    rejected.collect()
+    let rejection = |route: &ProxyRoute<'_>| Some((route.source_rule?, by_route.remove(&route.name)?));
+    routes.iter().filter_map(rejection).collect()
 }
 
 /// Reports the invalid paths of the `restricted` Ingresses, whose address lists are not enforced as written.

@@ -229,11 +229,8 @@ impl DraftConfig {
             self.edit("routes", |_, route| {
                 let closes = routes.contains(name(route))
                     || upstreams_of(route).any(|one| services.contains(service_key(one)));
-                Some(if closes {
-                    closed_route(route)
-                } else {
-                    route.clone()
-                })
+                let edit = if closes { closed_route } else { Item::clone };
+                Some(edit(route))
             });
         }
     }
@@ -274,12 +271,10 @@ fn excess_range(list: &str, length: usize) -> Range<usize> {
         _ => length,
     };
     // If the exceeded maximum is not the list's length limit, each pass removes a few more elements.
-    let retained = if length > maximum {
-        maximum
-    } else {
-        length - length.div_ceil(64)
-    };
-    retained..length
+    if length > maximum {
+        return maximum..length;
+    }
+    length - length.div_ceil(64)..length
 }
 
 /// Removes the invalid certificates from a listener. Returns `None` if none remain or for any other error, because dropping
@@ -330,9 +325,8 @@ fn needs_system_roots(upstream: &Item) -> bool {
 
 fn upstreams_of(route: &Item) -> impl Iterator<Item = &str> {
     let nested = move |list, key| {
-        elements_at(route, list)
-            .iter()
-            .flat_map(move |one| texts_at(one, key))
+        let elements = elements_at(route, list).iter();
+        elements.flat_map(move |one| texts_at(one, key))
     };
     let auth = route.get("external_auth").into_iter();
     texts_at(route, "upstream")

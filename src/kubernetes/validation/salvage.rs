@@ -75,11 +75,8 @@ fn weakens_deny(rule: &Item, path: &[PathStep]) -> bool {
     else {
         return true;
     };
-    let is_redundant = listed
-        .iter()
-        .take(index)
-        .flatten()
-        .any(|other| other.covers(selector));
+    let mut earlier = listed.iter().take(index).flatten();
+    let is_redundant = earlier.any(|other| other.covers(selector));
     // A consumer or group that does not exist matches no request.
     let denies_audience = key == "deny" && entries("for").iter().flatten().any(|only| selector.covers(only));
     let matches_nobody = matches!(selector, Selector::Consumer(_) | Selector::Group(_)) && !denies_audience;

@@ -111,15 +111,10 @@ fn analyze_regex(pattern: &str) -> (String, PrefixCoverage) {
     let (prefix, _, inner) = literal_prefix(pattern);
     let is_open_ended = pattern.ends_with(".*");
     // The pattern of a protected path writes `$` in this form.
-    let plain = inner
-        .replace("(?:%0A)?$", "$")
-        .replace(r"\.", ".")
-        .replace(r"\-", "-")
-        .replace(r"\/", "/");
-    let ending = plain
-        .trim_start_matches('^')
-        .strip_prefix(&prefix)
-        .filter(|_| is_open_ended);
+    let plain = inner.replace("(?:%0A)?$", "$").replace(r"\.", ".");
+    let plain = plain.replace(r"\-", "-").replace(r"\/", "/");
+    let ending = plain.trim_start_matches('^').strip_prefix(&prefix);
+    let ending = ending.filter(|_| is_open_ended);
     let is_in = |endings: &[&str]| {
         ending.is_some_and(|ending| {
             endings.contains(&ending)

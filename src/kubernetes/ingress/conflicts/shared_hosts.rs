@@ -23,7 +23,7 @@ use crate::kong::Restrictions;
 use crate::limit_policy::LimitPolicies;
 use crate::report::{Diagnostics, Warnings};
 use crate::resources::{Hostname, Kind, Name, Objects};
-use crate::route_model::{Filters, Match, Route};
+use crate::route_model::{Match, Route};
 
 const SHARED_HOST_REMEDY: &str =
     "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";
@@ -104,9 +104,8 @@ pub(crate) fn restrict_newer_paths(
             "Ingress `{newer}` gets the requests for {requests}, which the older Ingress `{older}` of another namespace matches too; \
              set `kubernetes.exclusive_hosts` to forbid this, or add the host to `kubernetes.shared_hosts`"
         );
-        let names = [newer, older]
-            .into_iter()
-            .filter(|_| !tenancy.has_exclusive_hosts);
+        let names = [newer, older].into_iter();
+        let names = names.filter(|_| !tenancy.has_exclusive_hosts);
         advice.extend(names.map(|name| ((Kind::Ingress, name.clone()), message.clone())));
     };
     for (host, newer, older) in hosts_below_wildcards(&hosts, drafts) {
@@ -214,10 +213,8 @@ impl<'d> SharedHost<'d> {
             changes.extend(self.shadowing_routes(&challenges, isize::MAX));
             solvers.extend(challenges.iter().map(|one| one.route_index));
             let exempt = entries.iter().chain(&challenges).filter(|newer| {
-                newer.is_acme_solver
-                    && self
-                        .overlapping(newer)
-                        .any(|older| older.is_restricted_for(newer))
+                let mut overlapping = self.overlapping(newer);
+                newer.is_acme_solver && overlapping.any(|older| older.is_restricted_for(newer))
             });
             changes.extend(exempt.map(|newer| (newer.route_index, RouteChange::Sandbox)));
             let takes_all = |one: &HostMatch<'_>| one.paths.matches_all() && !one.has_conditions;
@@ -229,20 +226,16 @@ impl<'d> SharedHost<'d> {
             let layer = self.namespace_rank(&entries, has_tiers, &mut changes);
             self.rank_range = (self.rank_range.0.min(layer), self.rank_range.1.max(layer));
             changes.extend(self.shadowing_routes(&entries, layer));
-            let claiming: BTreeSet<_> = entries
-                .iter()
-                .filter(|one| one.source != RouteSource::DefaultBackend || one.is_restricted())
-                .map(|one| one.route_index)
-                .collect();
+            let claims =
+                |one: &&HostMatch<'_>| one.source != RouteSource::DefaultBackend || one.is_restricted();
+            let claiming: BTreeSet<_> = entries.iter().filter(claims).map(|one| one.route_index).collect();
             // Open default backends and the 404 only get what no path of any namespace matches.
             let ranked = |index| (index, (layer, current_tier(index).unwrap_or(0)));
             ranks.extend(claiming.into_iter().map(ranked));
-            for entry in entries.into_iter().chain(challenges) {
+            for mut entry in entries.into_iter().chain(challenges) {
                 let matches = self.older_matches.entry(entry.paths.prefix.clone());
-                matches.or_default().push(HostMatch {
-                    namespace_rank: layer,
-                    ..entry
-                });
+                entry.namespace_rank = layer;
+                matches.or_default().push(entry);
             }
         }
         if self.rank_range != (0, 0) {
@@ -461,11 +454,8 @@ fn sandbox(route: &mut Route<'_>) {
     let response = json!({"set": {"Content-Security-Policy": "sandbox"}, "remove": ["Set-Cookie"]});
     let response = Item::of_json(&origin, &response);
     for rule in &mut route.rules {
-        let Filters {
-            forward_settings: forward,
-            common_settings: common,
-            ..
-        } = &mut rule.action.filters;
+        let filters = &mut rule.action.filters;
+        let (forward, common) = (&mut filters.forward_settings, &mut filters.common_settings);
         forward.retain(|(key, _)| !matches!(*key, "request_headers" | "session_cookie"));
         forward.push(("request_headers", request.clone()));
         common.retain(|(key, _)| *key != "response_headers");

@@ -74,10 +74,8 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
             "`{PREFIX}auth-url` is supported only for Ingresses of ingress-nginx"
         ));
     }
-    if annotations
-        .explicit("auth-snippet")
-        .is_some_and(|text| !is_redundant_snippet(text))
-    {
+    let auth_snippet = annotations.explicit("auth-snippet");
+    if auth_snippet.is_some_and(|text| !is_redundant_snippet(text)) {
         return options.fail_closed(&format!(
             "`{PREFIX}auth-snippet` is not supported and may restrict access (it can only set headers that Weir sends anyway; \
              pass other values in the query of `auth-url`)"
@@ -115,10 +113,8 @@ fn sign_in_url(url: &str, parameter: &str) -> String {
     let Some((_, query)) = url.split_once('?') else {
         return format!("{url}?{parameter}={{scheme}}://{{host}}{{uri}}");
     };
-    match query
-        .split('&')
-        .any(|pair| pair.split('=').next() == Some(parameter))
-    {
+    let mut pairs = query.split('&');
+    match pairs.any(|pair| pair.split('=').next() == Some(parameter)) {
         true => url,
         false => format!("{url}&{parameter}={{scheme}}://{{host}}{{uri}}"),
     }

@@ -7,11 +7,8 @@ use crate::route_model::{ValueMatch, WEIGHT_MAX};
 
 pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.flag("canary") != Some(true) {
-        if annotations
-            .explicit
-            .keys()
-            .any(|name| name.starts_with("canary-"))
-        {
+        let mut names = annotations.explicit.keys();
+        if names.any(|name| name.starts_with("canary-")) {
             options.warnings.push(format!(
                 "canary annotations are ignored without `{PREFIX}canary: \"true\"`"
             ));
@@ -48,10 +45,8 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
             );
         }
     }
-    let weight_total = annotations
-        .number("canary-weight-total", options)
-        .unwrap_or(0)
-        .clamp(100, WEIGHT_MAX);
+    let weight_total = annotations.number("canary-weight-total", options);
+    let weight_total = weight_total.unwrap_or(0).clamp(100, WEIGHT_MAX);
     options.canary = Some(Canary {
         conditions,
         weight: annotations

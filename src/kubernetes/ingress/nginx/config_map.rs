@@ -148,6 +148,7 @@ impl Defaults {
         }
         data.retain(|_, value| !value.trim().is_empty());
         let mut ignored = Vec::new();
+        let known_keys = [INHERITED_KEYS, SUPPORTED_KEYS, UNSUPPORTED_ACCESS_KEYS];
         for (key, value) in &data {
             let (key, is_on) = (key.as_str(), parse_bool(value.trim()) != Some(false));
             if (UNSUPPORTED_ACCESS_KEYS.contains(&key) && is_on)
@@ -162,15 +163,7 @@ impl Defaults {
                     "`{key}` is ignored; configure `proxy.trusted_proxies`, or allowlists and limits see the load balancer's address"
                 );
                 diagnostics.warn((Kind::ConfigMap, name.clone()), message);
-            } else if ![
-                INHERITED_KEYS,
-                SUPPORTED_KEYS,
-                UNSUPPORTED_ACCESS_KEYS,
-                CLIENT_IP_KEYS,
-            ]
-            .iter()
-            .any(|known| known.contains(&key))
-            {
+            } else if !known_keys.iter().any(|known| known.contains(&key)) && !CLIENT_IP_KEYS.contains(&key) {
                 ignored.push(format!("`{key}`"));
             }
         }
@@ -218,9 +211,8 @@ impl Defaults {
 
     fn hsts(&self) -> Option<String> {
         let flag = |key| self.get(key).and_then(parse_bool);
-        let seconds = self
-            .get("hsts-max-age")
-            .and_then(|seconds| seconds.parse::<u64>().ok());
+        let max_age = self.get("hsts-max-age");
+        let seconds = max_age.and_then(|seconds| seconds.parse::<u64>().ok());
         let mut value = format!("max-age={}", seconds.unwrap_or(365 * 24 * 60 * 60));
         if flag("hsts-include-subdomains") != Some(false) {
             value.push_str("; includeSubDomains");

@@ -58,11 +58,8 @@ fn users(annotations: &Annotations<'_>, options: &mut IngressOptions) -> Result<
         }
         "auth-map" => {
             let line = |user: &String| format!("{user}:{}", secret.decoded(user).unwrap_or_default());
-            secret
-                .data
-                .keys()
-                .map(|user| (format!("key `{user}`"), line(user)))
-                .collect()
+            let users = secret.data.keys();
+            users.map(|user| (format!("key `{user}`"), line(user))).collect()
         }
         other => {
             return Err(format!(

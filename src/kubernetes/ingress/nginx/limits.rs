@@ -38,10 +38,8 @@ pub(crate) fn rates(annotations: &Annotations<'_>, options: &mut IngressOptions)
             }
             None => rule.set("concurrent", limit),
         }
-        if let Some(exempt) = annotations
-            .get("limit-allowlist")
-            .or(annotations.get("limit-whitelist"))
-        {
+        let allowlist = annotations.get("limit-allowlist");
+        if let Some(exempt) = allowlist.or(annotations.get("limit-whitelist")) {
             rule.put("exempt", Item::texts(annotations.origin, split_list(exempt)));
         }
         options.limits.push((label, rule));

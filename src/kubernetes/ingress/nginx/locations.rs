@@ -60,10 +60,8 @@ fn rewrite(pattern: &str, target: &str, flag: &str, is_host_wide: bool) -> Optio
         }
         None => (None, target.to_owned()),
     };
-    let has_only_groups = path
-        .split('$')
-        .skip(1)
-        .all(|rest| rest.starts_with(|c: char| matches!(c, '1'..='9')));
+    let mut after_dollars = path.split('$').skip(1);
+    let has_only_groups = after_dollars.all(|rest| rest.starts_with(|c: char| matches!(c, '1'..='9')));
     // In `^/a|/b`, the second alternative matches anywhere.
     let is_anchored = pattern.starts_with('^') && !has_top_level_alternatives(pattern);
     (has_only_groups && is_anchored && Pattern::try_new(pattern).is_ok()).then_some(())?;
@@ -132,10 +130,8 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
 
 /// The `redirect` section for `url`, whose path may have variables.
 fn redirect(url: &str, status: u16) -> Option<Item> {
-    let path = SAME_ORIGIN_PREFIXES
-        .iter()
-        .find_map(|origin| url.strip_prefix(origin))
-        .unwrap_or(url);
+    let mut origins = SAME_ORIGIN_PREFIXES.iter();
+    let path = origins.find_map(|origin| url.strip_prefix(origin)).unwrap_or(url);
     if !path.starts_with('/') {
         let item = redirect_to(url, status, false, &Origin::Nowhere).filter(|_| url.starts_with("http"))?;
         return (!item.get("host")?.as_text()?.contains('$')).then_some(item);

@@ -46,10 +46,8 @@ pub(crate) fn redirect(annotations: &Annotations<'_>, options: &mut IngressOptio
             "`{PREFIX}{name}` must be a URL whose only variable is a final `$request_uri`"
         ));
     };
-    let base = location
-        .splitn(4, '/')
-        .nth(3)
-        .map(|base| base.trim_end_matches('/'));
+    let url_path = location.splitn(4, '/').nth(3);
+    let base = url_path.map(|base| base.trim_end_matches('/'));
     if let Some(base) = base.filter(|base| keeps_path && !base.is_empty()) {
         item.set("regex", "(/.*)");
         item.set("replacement", format!("/{base}${{1}}"));
@@ -62,10 +60,8 @@ pub(crate) fn rewrite(annotations: &Annotations<'_>, options: &mut IngressOption
     let Some(target) = annotations.get("rewrite-target") else {
         return;
     };
-    let has_variable = target
-        .split('$')
-        .skip(1)
-        .any(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
+    let mut after_dollars = target.split('$').skip(1);
+    let has_variable = after_dollars.any(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
     if has_variable || target.contains('?') {
         options.fail_closed(&format!(
             "`{PREFIX}rewrite-target` with a query or a named variable is not supported"

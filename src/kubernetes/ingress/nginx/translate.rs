@@ -34,11 +34,8 @@ pub(crate) fn read(
     options: &mut IngressOptions,
 ) {
     let is_similar = |key: &&String| SIMILAR_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
-    for key in annotations
-        .keys()
-        .filter(is_similar)
-        .filter(|_| defaults.is_some())
-    {
+    let similar_keys = annotations.keys().filter(is_similar);
+    for key in similar_keys.filter(|_| defaults.is_some()) {
         options
             .advisories
             .push(format!("`{key}` is ignored, as in ingress-nginx"));
@@ -88,11 +85,8 @@ pub(crate) fn read(
 impl Annotations<'_> {
     fn apply(&self, row: &AnnotationGroup, options: &mut IngressOptions) {
         let is_active = |value: &&str| !row.off_values.iter().any(|off| off.eq_ignore_ascii_case(value));
-        for (name, value) in row
-            .names
-            .iter()
-            .filter(|name| !self.is_switched_off(name))
-            .filter_map(|name| Some((name, self.get(name).filter(is_active)?)))
+        let enabled_names = row.names.iter().filter(|name| !self.is_switched_off(name));
+        for (name, value) in enabled_names.filter_map(|name| Some((name, self.get(name).filter(is_active)?)))
         {
             let (annotation, note) = (format!("{PREFIX}{name}"), row.note);
             match row.handling {

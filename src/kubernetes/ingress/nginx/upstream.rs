@@ -17,10 +17,8 @@ const CONNECT_TIMEOUT_MAX: u32 = 5 * 60;
 const IDLE_TIMEOUT_MAX: u32 = 24 * 60 * 60;
 
 pub(crate) fn protocol(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    let protocol = annotations
-        .get("backend-protocol")
-        .unwrap_or("HTTP")
-        .to_ascii_uppercase();
+    let protocol = annotations.get("backend-protocol").unwrap_or("HTTP");
+    let protocol = protocol.to_ascii_uppercase();
     match &*protocol {
         "HTTP" | "GRPC" => {}
         "AUTO_HTTP" => options.uses_listener_scheme = true,

@@ -71,10 +71,9 @@ impl<'o> Ingress<'o> {
             }],
         };
         if hostnames != [Hostname::Any] {
-            let aliases = if self.options.is_nginx {
-                &host.aliases
-            } else {
-                &self.options.host_aliases
+            let aliases = match self.options.is_nginx {
+                true => &host.aliases,
+                false => &self.options.host_aliases,
             };
             hostnames.extend(aliases.iter().cloned());
         }
@@ -126,10 +125,8 @@ impl<'o> Ingress<'o> {
             (None, None) => {
                 // nginx checks the address and the body size first.
                 let mut action = Action::error(404);
-                action
-                    .filters
-                    .common_settings
-                    .clone_from(&options.common_settings);
+                let common_settings = &mut action.filters.common_settings;
+                common_settings.clone_from(&options.common_settings);
                 action
             }
             (None, Some(backend)) => {
@@ -137,10 +134,8 @@ impl<'o> Ingress<'o> {
                 let upstream = self.upstream(entry, backend, backends);
                 let upstream = upstream.map_err(|problem| *unresolved = Some(problem)).ok();
                 action.backends.push(Backend::new(upstream));
-                action
-                    .filters
-                    .common_settings
-                    .clone_from(&options.common_settings);
+                let common_settings = &mut action.filters.common_settings;
+                common_settings.clone_from(&options.common_settings);
                 action.filters.forward_settings = self.forwarding_settings(entry, matched, variables);
                 if let Some(auth) = &options.auth
                     && !self.is_acme_challenge(entry, matched)
@@ -252,9 +247,8 @@ impl<'o> Ingress<'o> {
     ) -> Vec<Rule> {
         let found = entry.path.and_then(|path| entry.host.canary(path));
         let found = found.filter(|_| !main.action.backends.is_empty());
-        let Some((ingress, path, canary)) =
-            found.and_then(|(ingress, path)| Some((ingress, path, ingress.options.canary.as_ref()?)))
-        else {
+        let canary = found.and_then(|(ingress, _)| ingress.options.canary.as_ref());
+        let (Some((ingress, path)), Some(canary)) = (found, canary) else {
             return Vec::new();
         };
         let name = ingress.object.name;
@@ -274,9 +268,9 @@ impl<'o> Ingress<'o> {
             notes.push(note);
         }
         let upstream = self.upstream(entry, &path.backend, backends);
-        let Ok(upstream) = upstream
-            .map_err(|problem| notes.push(format!("canary `{name}` is ignored: {}", problem.message)))
-        else {
+        let report =
+            |problem: Problem| notes.push(format!("canary `{name}` is ignored: {}", problem.message));
+        let Ok(upstream) = upstream.map_err(report) else {
             return Vec::new();
         };
         let backend = Backend::new(Some(upstream));

@@ -108,10 +108,8 @@ fn path_encodings(path: &Path) -> Vec<Path> {
 fn all_encodings(text: &str) -> Vec<String> {
     let mut all = vec![text.to_owned()];
     // From the end, so that the earlier positions stay valid.
-    let ambiguous = text
-        .bytes()
-        .enumerate()
-        .filter(|(_, byte)| has_two_encodings(*byte));
+    let bytes = text.bytes().enumerate();
+    let ambiguous = bytes.filter(|(_, byte)| has_two_encodings(*byte));
     for (at, byte) in ambiguous.rev() {
         let encode = |one: &String| format!("{}%{byte:02X}{}", &one[..at], &one[at + 1..]);
         all.extend(all.iter().map(encode).collect::<Vec<_>>());
@@ -124,10 +122,8 @@ pub(crate) fn encoding_reject_rule(label: &str, path: &Path) -> Option<Rule> {
     let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text)) = path else {
         return None;
     };
-    let ambiguous = text
-        .bytes()
-        .enumerate()
-        .filter(|(_, byte)| has_two_encodings(*byte));
+    let bytes = text.bytes().enumerate();
+    let ambiguous = bytes.filter(|(_, byte)| has_two_encodings(*byte));
     let mut later = ambiguous.skip(AMBIGUOUS_BYTES_MAX);
     // These prefixes are longer than any enumerated encoding of a parent path, and so take precedence over it.
     let (end, _) = later.next()?;

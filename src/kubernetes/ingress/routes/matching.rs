@@ -91,11 +91,8 @@ impl Ingress<'_> {
             true => whole(&anchor_first_alternative(&escape_pcre_literals(pattern))),
             false => whole(pattern),
         };
-        let Some(error) = self
-            .may_restrict_access()
-            .then(|| Pattern::try_new(&regex).err())
-            .flatten()
-        else {
+        let is_restricted = self.may_restrict_access();
+        let Some(error) = is_restricted.then(|| Pattern::try_new(&regex).err()).flatten() else {
             return (Path::Regex(regex), None);
         };
         // Kong does not decode reserved characters either, so the other encodings are no reason to close the path.

@@ -35,25 +35,18 @@ impl Ingress<'_> {
     /// Inserts a redirect to HTTPS before `rules` if one is required, and returns whether it did.
     pub(crate) fn add_https_redirect(&self, rules: &mut Vec<Rule>, label: &str, has_tls: bool) -> bool {
         let options = &self.options;
-        let Some(status) = options
-            .https_redirect_status
-            .filter(|_| options.is_https_forced || has_tls)
-        else {
+        let configured = options.https_redirect_status;
+        let Some(status) = configured.filter(|_| options.is_https_forced || has_tls) else {
             return false;
         };
         let item = section_of(&self.origin, &[("scheme", &"https"), ("status", &status)]);
         let mut action = Action::redirect(item);
         // nginx rejects a large body first, so that it is not uploaded twice.
-        let limit = options
-            .common_settings
-            .iter()
-            .filter(|(key, _)| *key == "body_bytes_max");
+        let settings = options.common_settings.iter();
+        let limit = settings.filter(|(key, _)| *key == "body_bytes_max");
         action.filters.common_settings.extend(limit.cloned());
-        let matches = rules
-            .iter()
-            .flat_map(|rule| &rule.matches)
-            .map(Match::for_plain_http)
-            .collect();
+        let matches = rules.iter().flat_map(|rule| &rule.matches);
+        let matches = matches.map(Match::for_plain_http).collect();
         rules.insert(0, Rule::new(format!("{label}-https"), matches, action));
         true
     }

@@ -85,22 +85,21 @@ impl<'o> Ingress<'o> {
         } else {
             path.set("path", &rewrite.path);
         }
-        let action = self
-            .check_rewrite_scope(rewrite, own[0])
-            .and_then(|()| match &rewrite.redirect {
-                Some(redirect) => {
-                    put_all(&mut path, redirect.entries());
-                    Ok(Action::redirect(path))
-                }
-                None => {
-                    let target = self.rewrite_destination(index, own)?;
-                    let root = Path::Prefix("/".to_owned());
-                    let mut action = self.action(target, &root, backends, &mut route.unresolved_ref)?;
-                    rule.counter_label = Some(target.label.trim_end_matches("-below").to_owned());
-                    apply_rewrite(&mut action, path, rewrite);
-                    Ok(action)
-                }
-            });
+        let in_scope = self.check_rewrite_scope(rewrite, own[0]);
+        let action = in_scope.and_then(|()| match &rewrite.redirect {
+            Some(redirect) => {
+                put_all(&mut path, redirect.entries());
+                Ok(Action::redirect(path))
+            }
+            None => {
+                let target = self.rewrite_destination(index, own)?;
+                let root = Path::Prefix("/".to_owned());
+                let mut action = self.action(target, &root, backends, &mut route.unresolved_ref)?;
+                rule.counter_label = Some(target.label.trim_end_matches("-below").to_owned());
+                apply_rewrite(&mut action, path, rewrite);
+                Ok(action)
+            }
+        });
         match action {
             _ if self.options.closed_reason.is_some() || own[0].host.closed_reason.is_some() => {}
             Ok(action) => rule.action = action,
@@ -222,14 +221,13 @@ fn candidate_paths<'p>(
         };
         let is_literal = literal == path.path;
         let literal = fold(&literal);
-        let takes_all = start
-            .strip_prefix(&literal)
-            .is_some_and(|rest| match &*path.path_type {
-                _ if entry.host.has_regex_paths => is_literal,
-                "Exact" => is_exact && rest.is_empty(),
-                "Prefix" => literal.ends_with('/') || rest.starts_with('/') || (is_exact && rest.is_empty()),
-                _ => true,
-            });
+        let rest = start.strip_prefix(&literal);
+        let takes_all = rest.is_some_and(|rest| match &*path.path_type {
+            _ if entry.host.has_regex_paths => is_literal,
+            "Exact" => is_exact && rest.is_empty(),
+            "Prefix" => literal.ends_with('/') || rest.starts_with('/') || (is_exact && rest.is_empty()),
+            _ => true,
+        });
         if takes_all && path.path_type != "Exact" {
             let longer = certain.filter(|(_, known)| known.path.len() > path.path.len());
             certain = longer.or(Some((ingress, path)));
@@ -286,10 +284,10 @@ fn location_rule(label: String, location: &Location, entry: &PathEntry<'_>) -> R
         "~" => Path::Regex(full_path_pattern(&location.path, "")),
         "~*" => Path::Regex(full_path_pattern(&location.path, "(?i)")),
         // A literal path would lose to every regular expression.
-        _ if entry.host.has_regex_paths => Path::Regex(full_path_pattern(
-            &format!("^{}", regex_syntax::escape(&location.path)),
-            "(?i)",
-        )),
+        _ if entry.host.has_regex_paths => {
+            let pattern = format!("^{}", regex_syntax::escape(&location.path));
+            Path::Regex(full_path_pattern(&pattern, "(?i)"))
+        }
         _ => Path::StartsWith(literal),
     };
     let action = match &location.response {

@@ -64,14 +64,15 @@ impl HeaderChanges {
 
     /// Sets a header, unless a snippet changes it.
     pub(crate) fn set_unless_changed(&mut self, name: &str, value: &str) {
-        if !self
-            .0
-            .iter()
-            .any(|(existing, _)| existing.eq_ignore_ascii_case(name))
-        {
+        if !self.is_changed(name) {
             self.0
                 .push((name.to_owned(), HeaderChange::Set(value.to_owned())));
         }
+    }
+
+    fn is_changed(&self, name: &str) -> bool {
+        let mut changes = self.0.iter();
+        changes.any(|(existing, _)| existing.eq_ignore_ascii_case(name))
     }
 
     /// Sets a header, or removes the client's header if `value` is unsupported. Does nothing if Weir already sets the header,
@@ -80,10 +81,7 @@ impl HeaderChanges {
         let is_own = BUILT_IN_HEADERS
             .iter()
             .any(|(existing, _)| existing.eq_ignore_ascii_case(name))
-            || self
-                .0
-                .iter()
-                .any(|(existing, _)| existing.eq_ignore_ascii_case(name));
+            || self.is_changed(name);
         if !is_own
             && !value.starts_with("$http_")
             && self.apply(name, HeaderChange::Set(value.to_owned())).is_none()
@@ -103,11 +101,8 @@ impl HeaderChanges {
         if name.contains('*') || !is_constant_per_path(value) || header_change_error(name, value).is_some() {
             return None;
         }
-        let Some((_, existing)) = self
-            .0
-            .iter_mut()
-            .find(|(existing, _)| existing.eq_ignore_ascii_case(name))
-        else {
+        let mut changes = self.0.iter_mut();
+        let Some((_, existing)) = changes.find(|(existing, _)| existing.eq_ignore_ascii_case(name)) else {
             self.0.push((name.to_owned(), change));
             return Some(());
         };

@@ -21,15 +21,10 @@ impl ProxyTls {
         (host, variables): (&str, Variables<'_>),
         keychain: CertificateLoader<'_>,
     ) -> Result<BackendTls, Problem> {
-        let mut tls = upstream
-            .tls
-            .clone()
-            .unwrap_or_else(|| BackendTls::insecure(&upstream.service));
-        let secret = self
-            .secret
-            .as_ref()
-            .map(|name| keychain.proxy_ssl_secret(name))
-            .transpose()?;
+        let tls = upstream.tls.clone();
+        let mut tls = tls.unwrap_or_else(|| BackendTls::insecure(&upstream.service));
+        let secret = self.secret.as_ref().map(|name| keychain.proxy_ssl_secret(name));
+        let secret = secret.transpose()?;
         let (authorities, client) = secret.unwrap_or_default();
         tls.client_cert = client.or(tls.client_cert);
         if !tls.is_insecure {
