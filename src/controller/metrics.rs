@@ -100,10 +100,8 @@ impl ApiserverMetrics {
     /// The required resource types that this node may not list or watch.
     #[must_use]
     pub fn forbidden_kinds(&self) -> Vec<&'static str> {
-        locked(&self.forbidden_kinds)
-            .iter()
-            .map(|kind| kind.resource().plural)
-            .collect()
+        let kinds = locked(&self.forbidden_kinds);
+        kinds.iter().map(|kind| kind.resource().plural).collect()
     }
 
     /// The first object with a limit or access rule that is not enforced as written, and the number of such objects.

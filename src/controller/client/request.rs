@@ -145,10 +145,8 @@ impl WatchLines {
             }
             let frame = timeout(self.idle_timeout, self.body.frame()).await;
             let frame = frame.map_err(|_| RequestError::Timeout(self.idle_timeout))?;
-            match frame
-                .transpose()
-                .map_err(|error| RequestError::unreachable(&error))?
-            {
+            let frame_result = frame.transpose();
+            match frame_result.map_err(|error| RequestError::unreachable(&error))? {
                 Some(frame) => self.buffer.extend(frame.into_data().ok()),
                 None => return Ok(None),
             }

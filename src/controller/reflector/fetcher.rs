@@ -74,13 +74,8 @@ impl Fetcher {
         let by_name = format!("metadata.name={}", name.name);
         let fields = field_selector(kind).map_or(by_name.clone(), |watched| format!("{by_name},{watched}"));
         let request = requests(kind, Some(&name.namespace)).list(&ListParams::default().fields(&fields))?;
-        let items = self
-            .api
-            .call::<ObjectList>(request)
-            .await?
-            .items
-            .into_iter()
-            .flatten();
+        let object_list = self.api.call::<ObjectList>(request).await?;
+        let items = object_list.items.into_iter().flatten();
         let mut objects = items.filter_map(|object| normalize(kind, object));
         Ok(objects.find(|(found, _)| found == name).map(|(_, object)| object))
     }

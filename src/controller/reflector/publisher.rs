@@ -97,10 +97,8 @@ pub(crate) async fn publish(
 
 /// Stops waiting for the initial lists: falls back to the object cache, and logs the resources that are missing.
 async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, references: References<'_>) {
-    let missing: Vec<_> = store
-        .unlisted_sources()
-        .map(|one| one.kind.resource().plural)
-        .collect();
+    let unlisted = store.unlisted_sources();
+    let missing: Vec<_> = unlisted.map(|one| one.kind.resource().plural).collect();
     let missing = if missing.is_empty() {
         "referenced secrets and configmaps".to_owned()
     } else {

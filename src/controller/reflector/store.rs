@@ -83,11 +83,9 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn new(sources: BTreeSet<WatchSource>) -> Self {
+        let unlisted = sources.into_iter().map(|one| (one, SourceState::Unlisted));
         Self {
-            sources: sources
-                .into_iter()
-                .map(|one| (one, SourceState::Unlisted))
-                .collect(),
+            sources: unlisted.collect(),
             references_are_stale: true,
             ..Self::default()
         }
@@ -117,9 +115,8 @@ impl Store {
                 state
             }
             SourceEvent::Fetched(name, object) => {
-                let is_referenced = self
-                    .reference_tracker
-                    .record_success(&(source.kind, name.clone()));
+                let key = (source.kind, name.clone());
+                let is_referenced = self.reference_tracker.record_success(&key);
                 match object.filter(|_| is_referenced) {
                     Some(object) => self.put(source.kind, name, object),
                     None => self.remove(source.kind, &name),
@@ -172,12 +169,8 @@ impl Store {
         }
         // A cache that an earlier version wrote has unreferenced objects too.
         self.update_references(references);
-        for (kind, name) in self
-            .reference_tracker
-            .never_fetched()
-            .cloned()
-            .collect::<Vec<_>>()
-        {
+        let never_fetched: Vec<_> = self.reference_tracker.never_fetched().cloned().collect();
+        for (kind, name) in never_fetched {
             if let Some(object) = cache.get(kind, &name) {
                 self.put(kind, name, object.clone());
             }
@@ -189,9 +182,9 @@ impl Store {
         self.update_references(references);
         self.was_synced |= self.sync_state() == SyncState::Synced;
         let sources = &self.sources;
-        let pending = self
-            .reference_tracker
-            .start_fetches(|key| matches!(source_of(sources, key), Some((_, SourceState::Watching))));
+        let is_watched =
+            |key: &ObjectKey| matches!(source_of(sources, key), Some((_, SourceState::Watching)));
+        let pending = self.reference_tracker.start_fetches(is_watched);
         let fetch = |(key, failures): (ObjectKey, u32)| {
             let source = source_of(sources, &key)?.0.clone();
             Some(FetchRequest {
@@ -249,20 +242,16 @@ impl Store {
         let is_ready = |state: &SourceState| {
             is_listed(state) || (self.is_initial_sync_over && *state == SourceState::Forbidden)
         };
+        let states = || self.sources.values();
         let has_references = || {
             let is_unavailable =
                 |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
             self.was_synced || self.reference_tracker.blocking_startup().all(is_unavailable)
         };
-        if self
-            .unlisted_sources()
-            .any(|source| self.forbidden.contains(source))
-        {
+        let is_forbidden = |source: &WatchSource| self.forbidden.contains(source);
+        if self.unlisted_sources().any(is_forbidden) {
             SyncState::Waiting
-        } else if self.sources.values().all(is_ready)
-            && self.sources.values().any(is_listed)
-            && has_references()
-        {
+        } else if states().all(is_ready) && states().any(is_listed) && has_references() {
             SyncState::Synced
         } else if self.has_cache {
             SyncState::Cached

@@ -115,11 +115,8 @@ impl Watcher {
         };
         let mut objects = Vec::new();
         let version = loop {
-            let page = self
-                .api
-                .call::<ListPage>(self.request_builder.list(&params)?)
-                .await;
-            let page = match page {
+            let request = self.request_builder.list(&params)?;
+            let page = match self.api.call::<ListPage>(request).await {
                 // The continue token has expired. List again without pagination, which might otherwise never finish.
                 Err(failure) if failure.kind() == ErrorKind::Gone && params.limit.is_some() => {
                     objects.clear();
@@ -150,10 +147,8 @@ impl Watcher {
         self.send(SourceEvent::Listed(objects)).await;
         if self.last_error == Some(ErrorKind::NotFound) {
             self.last_error = None;
-            info!(
-                objects = self.source.kind.resource().plural,
-                "resource type is now installed"
-            );
+            let objects = self.source.kind.resource().plural;
+            info!(objects, "resource type is now installed");
         }
         Ok(Duration::ZERO)
     }
@@ -161,10 +156,8 @@ impl Watcher {
     /// Gets the version to start a metadata watch from, without listing the objects. Referenced ones are fetched separately.
     async fn fetch_version(&mut self) -> Result<Duration, RequestError> {
         let params = ListParams::default().limit(1);
-        let page: ListPage = self
-            .api
-            .call(self.request_builder.list_metadata(&params)?)
-            .await?;
+        let request = self.request_builder.list_metadata(&params)?;
+        let page: ListPage = self.api.call(request).await?;
         self.resource_version = Some(page.metadata.resource_version);
         self.send(SourceEvent::Listed(Vec::new())).await;
         Ok(Duration::ZERO)

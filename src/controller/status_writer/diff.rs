@@ -64,13 +64,11 @@ pub(crate) struct ServiceOwnership {
 impl ServiceOwnership {
     /// The `ownerReferences` of Weir's Services; `None` if the owner does not exist or is being deleted.
     pub(crate) fn owner_references(&self, objects: &Objects) -> Option<Value> {
-        let owner = objects
-            .get(Kind::Service, &Name::new(&*self.namespace, &*self.owner))?
-            .to_value();
+        let name = Name::new(&*self.namespace, &*self.owner);
+        let owner = objects.get(Kind::Service, &name)?.to_value();
         let metadata = &owner["metadata"];
-        let uid = metadata["uid"]
-            .as_str()
-            .filter(|_| metadata["deletionTimestamp"].is_null())?;
+        let is_live = metadata["deletionTimestamp"].is_null();
+        let uid = metadata["uid"].as_str().filter(|_| is_live)?;
         Some(json!([{"apiVersion": "v1", "kind": "Service", "name": self.owner, "uid": uid}]))
     }
     fn owns(&self, name: &Name, service: &Value) -> bool {
@@ -91,12 +89,8 @@ pub(crate) fn status_writes<'a>(
             object.version() == Some(&status.resource_version) && *object.status() != status.status
         })
     };
-    desired
-        .statuses
-        .iter()
-        .filter(differs)
-        .cloned()
-        .map(Write::Status)
+    let changed = desired.statuses.iter().filter(differs);
+    changed.cloned().map(Write::Status)
 }
 
 /// Returns the writes for Services that are missing or differ from `desired`. A Service of the same name that Weir does not

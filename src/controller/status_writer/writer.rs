@@ -109,14 +109,11 @@ impl StatusWriter {
         let result = self.results.borrow_and_update().clone();
         let writes = self.pending_writes(&snapshot, &result, now());
         let this = &*self;
-        let outcomes: Vec<_> = stream::iter(writes)
-            .map(|write| async {
-                let outcome = this.write(&write).await;
-                (write, outcome)
-            })
-            .buffer_unordered(CONCURRENT_WRITES)
-            .collect()
-            .await;
+        let attempts = stream::iter(writes).map(|write| async {
+            let outcome = this.write(&write).await;
+            (write, outcome)
+        });
+        let outcomes: Vec<_> = attempts.buffer_unordered(CONCURRENT_WRITES).collect().await;
         let mut is_done = true;
         for (write, outcome) in outcomes {
             is_done &= self.handle_result(&write, outcome);
@@ -154,9 +151,8 @@ impl StatusWriter {
             }
         }
         writes.retain(|write| self.history.allows(write, snapshot));
-        self.history
-            .sent_events
-            .retain(|_, since| now.duration_since(*since) < EVENT_TTL);
+        let sent_events = &mut self.history.sent_events;
+        sent_events.retain(|_, since| now.duration_since(*since) < EVENT_TTL);
         if snapshot.meta.sync_state == SyncState::Synced {
             let is_new = |event: &&Event| !self.history.sent_events.contains_key(&event_name(event));
             writes.extend(desired.events.iter().filter(is_new).cloned().map(Write::Event));
@@ -176,9 +172,8 @@ impl StatusWriter {
             return None;
         }
         let response = async {
-            self.api
-                .call::<Value>(request(write, &self.reporting_instance)?)
-                .await
+            let request = request(write, &self.reporting_instance)?;
+            self.api.call::<Value>(request).await
         };
         // The write must finish before another node can become leader.
         let limit = self.timing.lease_duration / 4;
@@ -257,18 +252,11 @@ impl StatusWriter {
 
 /// Returns a name derived from the Event's content, so that it is created only once, whichever node sends it.
 fn event_name(event: &Event) -> String {
-    let content = format!(
-        "{} {} {} {}",
-        event.uid,
-        event.kind.resource().kind,
-        event.reason,
-        event.message
-    );
-    let hash: String = checksum_of(content.as_bytes())
-        .chars()
-        .filter(char::is_ascii_alphanumeric)
-        .take(16)
-        .collect();
+    let kind = event.kind.resource().kind;
+    let content = format!("{} {kind} {} {}", event.uid, event.reason, event.message);
+    let checksum = checksum_of(content.as_bytes());
+    let alphanumerics = checksum.chars().filter(char::is_ascii_alphanumeric);
+    let hash: String = alphanumerics.take(16).collect();
     let prefix: String = event.name.name.chars().take(200).collect();
     format!("{prefix}.{}", hash.to_ascii_lowercase())
 }
