@@ -138,10 +138,8 @@ fn convert_root(
         .iter()
         .zip(affects_requests)
         .filter(|(_, concerns)| *concerns);
-    let summary = Summary::new(
-        &outlines,
-        &relevant.map(|(finding, _)| finding).collect::<Vec<_>>(),
-    );
+    let relevant: Vec<_> = relevant.map(|(finding, _)| finding).collect();
+    let summary = Summary::new(&outlines, &relevant);
     findings.extend(about_variables);
     let environment = HostInfo {
         host_name: Some("kong".to_owned()),

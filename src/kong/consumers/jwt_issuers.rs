@@ -40,10 +40,8 @@ fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Op
     if algorithm.starts_with("HS") {
         let secret = required("secret", secret)?;
         let (origin, secrets) = (&record.location.origin, secrets(model, secret, notes).into_iter());
-        item.put(
-            "secret",
-            Item::list(origin, secrets.map(|secret| Item::secret(origin, secret))),
-        );
+        let secret_items = secrets.map(|secret| Item::secret(origin, secret));
+        item.put("secret", Item::list(origin, secret_items));
     } else {
         let key = public_key.unwrap_or_default();
         let known = TokenKey::of_pem(key).map(|key| key.is_for(algorithm));

@@ -76,11 +76,8 @@ impl Converter<'_, '_> {
         log.set("path", path);
         config.reject_unknown();
         let instead = "Weir logs all requests with different fields, see docs/access-log.md";
-        self.diagnostics.warn_harmless(
-            &plugin.location,
-            "the `file-log` format is not supported",
-            instead,
-        );
+        let problem = "the `file-log` format is not supported";
+        self.diagnostics.warn_harmless(&plugin.location, problem, instead);
         document.put("access_log", log);
     }
 }
