@@ -36,12 +36,8 @@ impl Oracle {
 
     /// Adds `hits` to one of a request's rows, without counting the request.
     pub fn count(&mut self, row: RowKey, by: &ReplicaId, hits: u64) {
-        *self
-            .admitted
-            .entry(row)
-            .or_default()
-            .entry(by.clone())
-            .or_default() += hits;
+        let by_replica = self.admitted.entry(row).or_default();
+        *by_replica.entry(by.clone()).or_default() += hits;
     }
 
     /// Returns the hits that `replica` admitted for `row`.

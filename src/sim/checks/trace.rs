@@ -2,11 +2,8 @@
 
 fn describe_delta(delta: &weir_core::gossip::codec::Delta) -> String {
     let interval = delta.interval;
-    let rows: Vec<_> = delta
-        .rows
-        .iter()
-        .map(|row| (row.version, row.key.key.0 & 0xffff, row.count))
-        .collect();
+    let rows = delta.rows.iter();
+    let rows = Vec::from_iter(rows.map(|row| (row.version, row.key.key.0 & 0xffff, row.count)));
     format!(
         "delta {} ({},{}] complete at {} {rows:x?}",
         delta.log, interval.after, interval.to, delta.complete_at
@@ -24,11 +21,8 @@ pub(crate) fn describe(frame: &[u8]) -> String {
             deltas.join("; ")
         }
         Ok(Body::Digest(digest)) => {
-            let held: Vec<_> = digest
-                .entries
-                .iter()
-                .map(|e| format!("{} {} {:?}", e.log, e.confirmed, e.received))
-                .collect();
+            let held = digest.entries.iter();
+            let held = Vec::from_iter(held.map(|e| format!("{} {} {:?}", e.log, e.confirmed, e.received)));
             format!("digest {held:?}")
         }
         Ok(Body::Transfers(transfers)) => format!("transfers {transfers:?}"),

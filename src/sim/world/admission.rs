@@ -62,10 +62,8 @@ impl World {
             self.record_decision(node, &request.charges, &decision)?;
             return self.poll_woken();
         }
-        let admission = Admission::new(
-            decision,
-            WaitLimits::new(request.wait, self.lease_wait).with_queues(),
-        );
+        let wait_limits = WaitLimits::new(request.wait, self.lease_wait).with_queues();
+        let admission = Admission::new(decision, wait_limits);
         let gives_up_at = self.now.checked_add(request.stays);
         let waiter = self.waits.insert(Waiter {
             node,

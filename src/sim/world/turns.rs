@@ -60,11 +60,8 @@ impl World {
         }
         let sent = self.network.traffic.sent;
         self.transmit_all(node);
-        cost += cpu.cost(
-            usize::try_from(self.network.traffic.sent - sent).unwrap_or(0),
-            0,
-            self.now,
-        );
+        let sent_datagrams = usize::try_from(self.network.traffic.sent - sent).unwrap_or(0);
+        cost += cpu.cost(sent_datagrams, 0, self.now);
         (cpu.busy_until, cpu.next_poll_at) = (cpu.finish_time(self.now, cost), None);
         self.nodes[node].cpu = Some(cpu);
         if has_backlog {
