@@ -134,10 +134,8 @@ fn convert_root(
         .substitutions
         .finish(variables, |at, problem, remedy| notes.error(at, problem, remedy));
     let (mut findings, affects_requests) = notes.finish()?;
-    let relevant = findings
-        .iter()
-        .zip(affects_requests)
-        .filter(|(_, concerns)| *concerns);
+    let flagged = findings.iter().zip(affects_requests);
+    let relevant = flagged.filter(|(_, concerns)| *concerns);
     let relevant: Vec<_> = relevant.map(|(finding, _)| finding).collect();
     let summary = Summary::new(&outlines, &relevant);
     findings.extend(about_variables);

@@ -25,10 +25,8 @@ impl UniqueNames {
             "unnamed".clone_into(&mut name);
         }
         let numbered = (2..).map(|number| format!("{name}-{number}"));
-        let free = [name.clone()]
-            .into_iter()
-            .chain(numbered)
-            .find(|name| !self.0.contains(name));
+        let mut candidates = [name.clone()].into_iter().chain(numbered);
+        let free = candidates.find(|name| !self.0.contains(name));
         let free = free.expect("numbers do not run out");
         self.0.insert(free.clone());
         free

@@ -29,10 +29,8 @@ impl Summary {
         let mut summary = Self::default();
         for route in routes {
             let concerns = |finding: &&&ConfigError| {
-                route
-                    .key_paths
-                    .iter()
-                    .any(|parent| is_within(&finding.key, parent))
+                let mut parents = route.key_paths.iter();
+                parents.any(|parent| is_within(&finding.key, parent))
             };
             match &route.closed_reason {
                 Some(cause) => *summary.closed.entry(cause.clone()).or_default() += 1,

@@ -74,10 +74,8 @@ pub(crate) fn header_safe_name(name: &str) -> String {
 
 /// Returns all group names that ACL entries and `acl` plugins use.
 fn acl_groups<'a>(model: &Model<'a>) -> Vec<&'a str> {
-    let of_consumers = model
-        .consumers
-        .iter()
-        .flat_map(|consumer| consumer.record.records("acls"));
+    let all_consumers = model.consumers.iter();
+    let of_consumers = all_consumers.flat_map(|consumer| consumer.record.records("acls"));
     let mut names: Vec<_> = of_consumers.filter_map(|acl| acl.text("group")).collect();
     names.extend(model.acls.iter().filter_map(|acl| acl.text("group")));
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "acl");

@@ -43,10 +43,8 @@ impl Converter<'_, '_> {
         routing.set("escaped_slashes", "pass");
         document.put("routing", routing);
         let all_routes = self.all_routes(origin);
-        let routes = self
-            .route_drafts
-            .iter()
-            .map(|draft| self.route(draft, &all_routes));
+        let route_drafts = self.route_drafts.iter();
+        let routes = route_drafts.map(|draft| self.route(draft, &all_routes));
         let mut routes: Vec<_> = routes.collect();
         if routes.is_empty() {
             routes.push(fallback_route(origin, &all_routes));
