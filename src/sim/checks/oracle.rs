@@ -43,11 +43,8 @@ impl Oracle {
     /// Returns the hits that `replica` admitted for `row`.
     #[must_use]
     pub fn admitted_by(&self, row: &RowKey, replica: &ReplicaId) -> u64 {
-        self.admitted
-            .get(row)
-            .and_then(|by| by.get(replica))
-            .copied()
-            .unwrap_or(0)
+        let hits = self.admitted.get(row).and_then(|by| by.get(replica));
+        hits.copied().unwrap_or(0)
     }
 
     /// Returns each replica that admitted hits for `row`, with their number.

@@ -147,10 +147,8 @@ impl BoundedNode {
                 self.dead_since.entry(replica.clone()).or_insert(at);
             }
         }
-        let long_gone = self
-            .dead_since
-            .iter()
-            .filter(|(_, since)| **since + retention <= at);
+        let dead_peers = self.dead_since.iter();
+        let long_gone = dead_peers.filter(|(_, since)| **since + retention <= at);
         let long_gone: Vec<_> = long_gone.map(|(replica, _)| replica.clone()).collect();
         for replica in long_gone {
             self.members.remove(&replica);

@@ -30,10 +30,8 @@ impl World {
 
     fn is_serving(&self, node: usize) -> bool {
         let at = &self.nodes[node];
-        let stays = at
-            .bounded
-            .as_ref()
-            .is_none_or(|s| s.leave_stage == LeaveStage::Staying);
+        let bounded_state = at.bounded.as_ref();
+        let stays = bounded_state.is_none_or(|s| s.leave_stage == LeaveStage::Staying);
         at.alive && !at.is_hostile && stays
     }
 
@@ -121,10 +119,8 @@ impl World {
             return;
         };
         let sabotage = self.sabotage();
-        let updates = live
-            .iter()
-            .filter_map(|peer| self.nodes[*peer].bounded.as_ref())
-            .map(|s| s.local_state());
+        let bounded_peers = live.iter().filter_map(|peer| self.nodes[*peer].bounded.as_ref());
+        let updates = bounded_peers.map(|s| s.local_state());
         let mut updates: MemberUpdates = updates.collect();
         if let Some(sabotage) = sabotage {
             updates

@@ -25,11 +25,8 @@ impl World {
                 continue;
             };
             let me = self.nodes[node].replica.clone();
-            let known = self
-                .mailbox
-                .refunded_grants
-                .entry((me, transfer.key, to))
-                .or_default();
+            let refunded_grants = &mut self.mailbox.refunded_grants;
+            let known = refunded_grants.entry((me, transfer.key, to)).or_default();
             let more = answer.granted.saturating_sub(*known);
             *known += more;
             let counters = self.nodes[node].limiter.counters();
@@ -56,23 +53,17 @@ pub(crate) fn corrupt_state(member: &mut MemberState, sabotage: Sabotage) {
             let undate = |record: &mut RosterRecord| {
                 record.members.values_mut().for_each(|from| *from = UnixMillis(0));
             };
-            attributes.roster = attributes
-                .roster
-                .as_deref()
-                .map(|record| forged_roster(undate, record));
+            let published_roster = attributes.roster.as_deref();
+            attributes.roster = published_roster.map(|record| forged_roster(undate, record));
         }
         Sabotage::Undeparted => {
             let undepart = |record: &mut RosterRecord| {
-                record
-                    .departed
-                    .values_mut()
-                    .for_each(|until| *until = UnixMillis(0));
+                let deadlines = record.departed.values_mut();
+                deadlines.for_each(|until| *until = UnixMillis(0));
                 record.leaving_at = record.leaving_at.map(|_| UnixMillis(0));
             };
-            attributes.roster = attributes
-                .roster
-                .as_deref()
-                .map(|record| forged_roster(undepart, record));
+            let published_roster = attributes.roster.as_deref();
+            attributes.roster = published_roster.map(|record| forged_roster(undepart, record));
         }
         Sabotage::Incomplete => {
             attributes.estate = attributes.estate.as_deref().map(|record| {

@@ -39,10 +39,8 @@ impl World {
         let Some(spent) = self.limit_checker.bounded_hits(row) else {
             return Ok(());
         };
-        let spenders = self
-            .serving()
-            .into_iter()
-            .filter(|node| !self.has_window_ended(*node, row));
+        let serving_nodes = self.serving().into_iter();
+        let spenders = serving_nodes.filter(|node| !self.has_window_ended(*node, row));
         let left: Vec<(usize, u64)> = spenders.map(|node| (node, self.tokens_left(node, row))).collect();
         let most = left.iter().map(|(_, left)| left).sum::<u64>() + spent;
         if most > limit {
