@@ -54,10 +54,8 @@ impl Relay {
         for _ in &nodes {
             sockets.push(UdpSocket::bind("127.0.0.1:0").await?);
         }
-        let advertised = sockets
-            .iter()
-            .map(UdpSocket::local_addr)
-            .collect::<Result<_, _>>()?;
+        let local_addresses = sockets.iter().map(UdpSocket::local_addr);
+        let advertised = local_addresses.collect::<Result<_, _>>()?;
         let links = Arc::new(RelayState {
             nodes,
             sockets,
@@ -86,11 +84,8 @@ impl Relay {
 
     /// Returns the datagram counts so far.
     pub(crate) fn stats(&self) -> RelayStats {
-        let [forwarded, lost, blocked] = self
-            .state
-            .datagram_counts
-            .each_ref()
-            .map(|count| count.load(Relaxed));
+        let counts = self.state.datagram_counts.each_ref();
+        let [forwarded, lost, blocked] = counts.map(|count| count.load(Relaxed));
         RelayStats {
             forwarded,
             lost,

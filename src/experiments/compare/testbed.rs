@@ -100,10 +100,8 @@ impl Testbed {
     }
 
     async fn start_redis_gateways(&mut self, upstream: &Upstream, args: &CompareArgs) -> anyhow::Result<()> {
-        let redis = args
-            .redis
-            .as_deref()
-            .context("the mode `redis` requires --redis HOST:PORT")?;
+        let redis = args.redis.as_deref();
+        let redis = redis.context("the mode `redis` requires --redis HOST:PORT")?;
         let (upstream, limit) = (&*upstream.address, &*args.limit.to_string());
         let flags = [
             "reference",

@@ -98,10 +98,8 @@ impl NodeResponse {
                 .with_context(|| format!("{status} response is missing the `{name}` header"))?;
             anyhow::Ok(value.to_owned())
         };
-        let window_name = response
-            .headers
-            .keys()
-            .find_map(|name| name.as_str().strip_prefix(REMAINING_PREFIX));
+        let mut header_names = response.headers.keys();
+        let window_name = header_names.find_map(|name| name.as_str().strip_prefix(REMAINING_PREFIX));
         let window_name = window_name
             .with_context(|| format!("{status} response is missing the `{REMAINING_PREFIX}…` header"))?;
         Ok(Self {
