@@ -140,9 +140,8 @@ impl ClientDriver {
     pub(crate) fn check_barriers(&mut self, replication: &Replication) {
         let is_held = |it: &DigestEntry| replication.held(&it.log) >= it.confirmed;
         for survey in self.surveys.values_mut() {
-            let held = survey
-                .pending_barriers
-                .extract_if(.., |(_, versions)| versions.entries.iter().all(is_held));
+            let barriers = &mut survey.pending_barriers;
+            let held = barriers.extract_if(.., |(_, versions)| versions.entries.iter().all(is_held));
             let replies = held.map(|(replica, _)| (replica, SurveyReply::Answered(PeerReply::default())));
             survey.replies.extend(replies);
         }

@@ -320,9 +320,8 @@ impl Driver {
             }
             DriverCommand::SnapshotRows(from, reply) => {
                 let now = self.clock.now().wall;
-                let rows = self
-                    .replication
-                    .kept_rows(from, SNAPSHOT_BATCH_SLOTS, SNAPSHOT_WINDOW_MIN, now);
+                let (slots, window_min) = (SNAPSHOT_BATCH_SLOTS, SNAPSHOT_WINDOW_MIN);
+                let rows = self.replication.kept_rows(from, slots, window_min, now);
                 let _ = reply.send(rows);
             }
             DriverCommand::Leave(acknowledged) => {

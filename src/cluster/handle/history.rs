@@ -43,12 +43,10 @@ impl ClusterHandle {
         let me = me.map(|member| &member.replica);
         let (own, others): (Vec<_>, Vec<_>) = texts.into_iter().partition(|(replica, _)| Some(replica) == me);
         let published = own.into_iter().find_map(|(_, text)| text);
-        let others = others
-            .iter()
-            .filter(|(_, text)| text.is_none() || *text != published);
-        let others: Vec<_> = others
-            .map(|(replica, text)| (replica, History::from_text(text.as_deref().unwrap_or_default())))
-            .collect();
+        let differs = |text: &Option<String>| text.is_none() || *text != published;
+        let parse = |text: &Option<String>| History::from_text(text.as_deref().unwrap_or_default());
+        let others = others.iter().filter(|(_, text)| differs(text));
+        let others: Vec<_> = others.map(|(replica, text)| (replica, parse(text))).collect();
         let merge = |history: &mut History, synced: &[&ReplicaId]| {
             for (_, other) in others.iter().filter(|(replica, _)| synced.contains(replica)) {
                 history.merge_coverage(other);

@@ -92,12 +92,9 @@ fn get_or_parse<T>(
             cache.get(owner).and_then(|cached| cached.record.clone())
         }
     };
-    let cached = CachedRecord {
-        version,
-        record: record.clone(),
-    };
-    cache.insert(owner.clone(), cached);
-    record
+    let result = record.clone();
+    cache.insert(owner.clone(), CachedRecord { version, record });
+    result
 }
 
 #[cfg(test)]

@@ -105,10 +105,9 @@ pub fn split(
     let piece = move |index: u8| {
         let start = usize::from(index) * chunk_bytes;
         let payload = message.get(start..message.len().min(start + chunk_bytes));
-        let header = if whole {
-            PlaintextHeader::message()
-        } else {
-            PlaintextHeader::fragment(id, index, count)
+        let header = match whole {
+            true => PlaintextHeader::message(),
+            false => PlaintextHeader::fragment(id, index, count),
         };
         (header, payload.unwrap_or_default())
     };
