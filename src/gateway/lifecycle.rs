@@ -146,9 +146,7 @@ impl Gateway {
     ) -> anyhow::Result<Self> {
         check_clock()?;
         if config.limits.rules.is_empty() && attachment.is_none() {
-            warn!(
-                "no rules configured: requests are not rate limited (set `rules` or --limit)"
-            );
+            warn!("no rules configured: requests are not rate limited (set `rules` or --limit)");
         }
         let startup = Startup::new(&config, config.limiter_rules());
         let limiter = Arc::clone(startup.limiter());
@@ -316,9 +314,7 @@ impl Gateway {
         }
         match self.node.leave().await {
             Ok(LeaveOutcome::Acknowledged) => {
-                info!(
-                    "left the cluster; peers acknowledged the final counts and token handoff"
-                );
+                info!("left the cluster; peers acknowledged the final counts and token handoff");
             }
             Ok(LeaveOutcome::TimedOut) => {
                 warn!(

@@ -62,16 +62,17 @@ fn check_features(config: &Config) -> impl Iterator<Item = FileFinding> {
 /// Warns if `%2F` is passed undecoded. ingress-nginx decodes it before it matches a path, and the access controls of Ingresses
 /// rely on that.
 fn check_escaped_slashes(config: &Config) -> Option<FileFinding> {
-    let problem = "with `pass`, `/admin%2Fx` bypasses the access control of an Ingress path `/admin`"; let remedy = "use `check` or `refuse` if any Ingress restricts access"; (config.kubernetes.enabled && config.routing.escaped_slashes == EscapedSlashes::Pass).then(|| warning("routing.escaped_slashes", problem, remedy))
+    let problem = "with `pass`, `/admin%2Fx` bypasses the access control of an Ingress path `/admin`";
+    let remedy = "use `check` or `refuse` if any Ingress restricts access";
+    let is_exposed = config.kubernetes.enabled && config.routing.escaped_slashes == EscapedSlashes::Pass;
+    is_exposed.then(|| warning("routing.escaped_slashes", problem, remedy))
 }
 
 fn check_gossip_keys(config: &Config) -> Option<FileFinding> {
     let error = check_keys(&config.cluster).err()?;
+    let generate = "generate a key file at this path with `weir keygen`";
     let (key, remedy) = match (&config.cluster.key_file, &error) {
-        (Some(_), ClusterError::KeyFile { .. }) => (
-            "cluster.key_file",
-            "generate a key file at this path with `weir keygen`",
-        ),
+        (Some(_), ClusterError::KeyFile { .. }) => ("cluster.key_file", generate),
         (Some(_), _) => ("cluster.key_file", ""),
         (None, _) => ("cluster.key", ""),
     };
@@ -108,7 +109,9 @@ fn check_snapshot(config: &Config) -> Vec<FileFinding> {
 
 fn check_access_log(config: &Config) -> Option<FileFinding> {
     if config.access_log.format.is_none() && matches!(config.access_log.path, AccessLogPath::File(_)) {
-        let problem = "this path is unused because the access log is disabled"; let remedy = "set `access_log.format` to `json` or `text`"; return Some(warning("access_log.path", problem, remedy));
+        let problem = "this path is unused because the access log is disabled";
+        let remedy = "set `access_log.format` to `json` or `text`";
+        return Some(warning("access_log.path", problem, remedy));
     }
     let error = AccessLog::check(&config.access_log).err()?;
     let problem = format!("cannot open the access log {}: {error}", config.access_log.path);

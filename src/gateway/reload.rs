@@ -166,7 +166,8 @@ impl Gateway {
         count.fetch_add(1, Relaxed);
         let failure = outcome.as_ref().err();
         let reasons = failure.into_iter().flat_map(ReloadFailure::reasons);
-        let first_reason = reasons.map(Arc::new).next(); self.parts.reload_stats.last_error.store(first_reason);
+        let first_reason = reasons.map(Arc::new).next();
+        self.parts.reload_stats.last_error.store(first_reason);
     }
 
     /// Logs a warning for each rule with a runtime override, because that takes precedence over the reloaded file.
@@ -189,7 +190,9 @@ impl Gateway {
         let LoadedConfig { files, prepared } = tokio::task::spawn_blocking(read_config).await??;
         // Stored even if the reload fails, because one of these files may be the cause.
         self.referenced_files = files;
-        let prepared = prepared?; let (next, bound) = (prepared.next_generation, prepared.bound_config); let listen = next.addresses();
+        let prepared = prepared?;
+        let (next, bound) = (prepared.next_generation, prepared.bound_config);
+        let listen = next.addresses();
         let filter = next.config().log.filter.clone();
         next.wait_for_dns().await;
         let follower = self.ratelimit.as_ref().map(RatelimitService::reloader);

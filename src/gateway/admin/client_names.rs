@@ -23,7 +23,8 @@ pub(crate) fn for_each_identity(
     mut visit: impl FnMut(&Identity<'_>),
 ) {
     if rule.count_by == CountBy::Descriptor {
-        let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned()); let entry = |text: &str| text.split_once('=').map(owned);
+        let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+        let entry = |text: &str| text.split_once('=').map(owned);
         if let Some(entries) = name.split(' ').map(entry).collect::<Option<Vec<_>>>() {
             visit(&Identity::Descriptor(&entries));
         }
@@ -34,7 +35,8 @@ pub(crate) fn for_each_identity(
     let texts: Vec<_> = texts.map(|(part, text)| normalized(config, part, text)).collect();
     let mut combinations = vec![Vec::new()];
     for (part, text) in parts.iter().zip(&texts) {
-        let candidates = text.as_ref().map(|text| candidates(config, rule, part, text)); let candidates = candidates.unwrap_or_default();
+        let candidates = text.as_ref().map(|text| candidates(config, rule, part, text));
+        let candidates = candidates.unwrap_or_default();
         let longer = |start: &Vec<_>| {
             let extended = candidates.iter().map(|it| [&start[..], &[*it]].concat());
             extended.collect::<Vec<_>>()
@@ -51,11 +53,9 @@ pub(crate) fn for_each_identity(
 
 /// Normalizes `text` to the form in which requests are counted for `part`.
 fn normalized(config: &Config, part: &KeyPart, text: &str) -> Option<String> {
+    let slashes = config.routing.escaped_slashes;
     Some(match part {
-        KeyPart::Basic(CountBy::Path) => RequestPath::try_new(text, config.routing.escaped_slashes)
-            .ok()?
-            .counted()
-            .to_owned(),
+        KeyPart::Basic(CountBy::Path) => RequestPath::try_new(text, slashes).ok()?.counted().to_owned(),
         KeyPart::Basic(CountBy::Query(_)) => format!(
             "q={}",
             text.replace('%', "%25").replace('+', "%2B").replace('&', "%26")
@@ -144,7 +144,8 @@ pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> Hash
     let names = &config.counter_names;
     let consumers = of_consumers(KeyPart::Basic(CountBy::Consumer)).map(|it| Identity::Consumer(&it.name));
     let credentials = of_consumers(KeyPart::Basic(CountBy::Credential)).flat_map(credentials);
-    let groups = of_consumers(KeyPart::Group).flat_map(|it| &it.groups); let groups = groups.map(|it| Identity::Header(it.as_bytes()));
+    let groups = of_consumers(KeyPart::Group).flat_map(|it| &it.groups);
+    let groups = groups.map(|it| Identity::Header(it.as_bytes()));
     let routes = config.routes.iter();
     let routes = routes.map(|it| Identity::Route(names.route_key(&it.name)));
     let upstreams = config.upstreams.iter();
@@ -153,7 +154,9 @@ pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> Hash
     let all = all.chain(routes).chain(upstreams).chain([Identity::All]);
     let hasher = IdentityHasher::new(config.identity_key());
     let bytes_max = config.limits.name_bytes;
-    let hashed = all.map(|it| (hasher.hash(&it), it)); let wanted = hashed.filter(|(key, _)| bytes_max > 0 && keys.contains(key)); wanted.map(|(key, it)| (key, it.printable(bytes_max))).collect()
+    let hashed = all.map(|it| (hasher.hash(&it), it));
+    let wanted = hashed.filter(|(key, _)| bytes_max > 0 && keys.contains(key));
+    wanted.map(|(key, it)| (key, it.printable(bytes_max))).collect()
 }
 
 /// Returns how the selectors of `rule` and of its tiers treat the client `name`.

@@ -113,7 +113,8 @@ impl NodeParts {
     /// Returns `rule` and, unless it is a tier, its tiers, each with its rule index.
     fn with_tiers(&self, rule: &Rule) -> Vec<(usize, Rule)> {
         let rules = self.limiter.rules();
-        let is_member = |it: &Rule| it.name == rule.name || parent_rule_name(it) == rule.name; let members = rules.iter().filter(|(_, it)| is_member(it));
+        let is_member = |it: &Rule| it.name == rule.name || parent_rule_name(it) == rule.name;
+        let members = rules.iter().filter(|(_, it)| is_member(it));
         members.map(|(index, it)| (index, it.clone())).collect()
     }
 
@@ -182,7 +183,8 @@ impl NodeParts {
         let counted: Vec<_> = indices.filter(|it| clients.has_usage(*it, key, now)).collect();
         let mut windows = Vec::new();
         // Even without known usage, a peer may have a small count that it has not sent yet.
-        let fallback = counted.is_empty().then_some(rule_index); for index in counted.iter().copied().chain(fallback) {
+        let fallback = counted.is_empty().then_some(rule_index);
+        for index in counted.iter().copied().chain(fallback) {
             // An earlier tier may have shared these counters.
             if windows.is_empty() || clients.has_usage(index, key, now) {
                 let reset = self.limiter.reset(index, key, now).map_err(|error| match error {

@@ -18,14 +18,17 @@ impl NodeParts {
             change.windows.is_some() && !rules.iter().any(|(_, rule)| rule.name == **name)
         });
         let unconfigured = unconfigured.map(|(name, change)| self.unconfigured_view(name, Some(change)));
-        let is_listed = |rule: &Rule| !rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX); let configured = rules.iter().filter(|(_, rule)| is_listed(rule));
+        let is_listed = |rule: &Rule| !rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX);
+        let configured = rules.iter().filter(|(_, rule)| is_listed(rule));
         let active = configured.map(|(_, rule)| self.rule_view(rule));
         active.chain(unconfigured).collect()
     }
 
     /// Returns the view of an override whose rule is not configured on this node. `change` is `None` after its removal.
     fn unconfigured_view(&self, name: &str, change: Option<&LimitChange>) -> RuleView {
-        let windows = change.and_then(|change| change.windows.as_ref()); RuleView { name: name.to_owned(),
+        let windows = change.and_then(|change| change.windows.as_ref());
+        RuleView {
+            name: name.to_owned(),
             by: "(rule not configured on this node)".to_owned(),
             scope: None,
             mode: self.limiter.mode(),
@@ -52,7 +55,11 @@ impl NodeParts {
         let set = change.filter(|change| change.windows.is_some());
         let configured = self.limiter.configured_rule(&rule.name);
         let mode = rule.mode_in(self.limiter.mode());
-        let since = set.map_or(self.reload_stats.loaded_at(), |change| change.at); let pending = change.filter(|it| mode == SyncMode::Bounded && self.is_change_pending(rule, it)); let unaware = change.map(|change| peers_without_change(&members, &rule.name, change)); RuleView { name: rule.name.clone(),
+        let since = set.map_or(self.reload_stats.loaded_at(), |change| change.at);
+        let pending = change.filter(|it| mode == SyncMode::Bounded && self.is_change_pending(rule, it));
+        let unaware = change.map(|change| peers_without_change(&members, &rule.name, change));
+        RuleView {
+            name: rule.name.clone(),
             by: rule.count_by.to_string(),
             scope: match &rule.scope {
                 RuleScope::Everything => None,
@@ -61,7 +68,9 @@ impl NodeParts {
             },
             mode,
             windows: window_strings(&rule.windows),
-            source: set.map_or(RuleSource::Configuration, |_| RuleSource::Live), since: Some(rfc3339(since)), from: pending.and_then(|change| change.from.map(rfc3339)),
+            source: set.map_or(RuleSource::Configuration, |_| RuleSource::Live),
+            since: Some(rfc3339(since)),
+            from: pending.and_then(|change| change.from.map(rfc3339)),
             change: set.map(|change| ChangeView {
                 version: change.count(),
                 by_node: change.by.to_string(),

@@ -28,7 +28,8 @@ pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     let outcomes = ReloadOutcome::ALL.map(ReloadOutcome::label);
     metrics.certificate_reloads = labeled(outcomes, proxy.certificate_reloads);
     metrics.certificates_refused = proxy.certificates_refused;
-    let certificates = proxy.certificates.iter(); let ends = certificates.map(|it| (it.file.clone(), it.not_after));
+    let certificates = proxy.certificates.iter();
+    let ends = certificates.map(|it| (it.file.clone(), it.not_after));
     metrics.certificate_ends = ends.collect();
     metrics.waits = TokenWaitStats {
         started: proxy.waits_started,
@@ -81,8 +82,10 @@ fn route_metrics(stats: &RouteStats) -> metrics::RouteStats {
 /// Adds the decisions of each rule, labeled with its current sync mode.
 pub(super) fn read_rules(metrics: &mut Metrics, rule_stats: BTreeMap<String, RuleStats>, limiter: &Limiter) {
     let rules = limiter.rules();
-    let all = rules.iter(); let modes = all.filter(|(_, rule)| rule_stats.contains_key(&rule.name));
-    let modes = modes.map(|(_, rule)| (&rule.name, rule.mode_in(limiter.mode()))); let modes: BTreeMap<_, _> = modes.collect();
+    let all = rules.iter();
+    let modes = all.filter(|(_, rule)| rule_stats.contains_key(&rule.name));
+    let modes = modes.map(|(_, rule)| (&rule.name, rule.mode_in(limiter.mode())));
+    let modes: BTreeMap<_, _> = modes.collect();
     for (rule, stats) in rule_stats {
         if let Some(admitted) = stats.admitted {
             let outcomes = [("admitted", admitted), ("denied", stats.denied.values().sum())];

@@ -281,7 +281,10 @@ impl NodeParts {
             gossip_address: Some(self.cluster.gossip_address().to_string()),
             admin_address: Some(config.admin.listen.to_string()),
             listen_address: config.listen.first().map(|one| one.address.to_string()),
-            state: match draining { true => NodeState::Leaving, false => NodeState::Live },
+            state: match draining {
+                true => NodeState::Leaving,
+                false => NodeState::Live,
+            },
             last_row_age_ms: Some(0),
             clock_offset_ms: Some(0),
             config_digest: Some(config.digest()),

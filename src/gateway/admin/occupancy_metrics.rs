@@ -74,9 +74,8 @@ impl Occupancy {
                 wall_clock().since(started)
             });
             let time = scanned.await.unwrap_or(SCAN_PAUSE_MAX);
-            let pause = time.saturating_mul(SCAN_PAUSE_FACTOR); tokio::time::sleep(pause.clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX),
-            )
-            .await;
+            let pause = time.saturating_mul(SCAN_PAUSE_FACTOR);
+            tokio::time::sleep(pause.clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX)).await;
         }
     }
 

@@ -74,7 +74,8 @@ impl KubernetesStatus {
         let forbidden = self.metrics.forbidden_kinds().join(", ");
         let forbidden = (!forbidden.is_empty()).then_some(Problem::KubernetesForbidden { name: forbidden });
         let unenforced = self.metrics.unenforced_objects().map(|(first, count)| {
-            let others = (count > 1).then(|| format!(" and {} more", count - 1)); let others = others.unwrap_or_default();
+            let others = (count > 1).then(|| format!(" and {} more", count - 1));
+            let others = others.unwrap_or_default();
             Problem::PolicyNotEnforced {
                 name: format!("{} {}{others}", first.kind.resource().kind, first.name),
                 why: first.message,
@@ -175,7 +176,8 @@ impl KubernetesWatcher {
     /// Access to the API server cannot be set up.
     pub(super) async fn start(config: &Config, limiter: Arc<Limiter>) -> anyhow::Result<Self> {
         let kubernetes = &config.kubernetes;
-        let access = ClientConfig::infer().await; let access = access.context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
+        let access = ClientConfig::infer().await;
+        let access = access.context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
         let namespace = access.namespace().to_owned();
         let objects = Arc::new(KubernetesState {
             translated_config: ArcSwapOption::empty(),

@@ -73,7 +73,9 @@ pub(super) fn read_pod() -> Pod {
     let read = |path| std::fs::read_to_string(path).unwrap_or_default();
     let variables =
         std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    let host_name = read("/proc/sys/kernel/hostname"); let (resolv_conf, hosts) = (read("/etc/resolv.conf"), read("/etc/hosts")); Pod::new(&host_name, &resolv_conf, &hosts, variables.collect())
+    let host_name = read("/proc/sys/kernel/hostname");
+    let (resolv_conf, hosts) = (read("/etc/resolv.conf"), read("/etc/hosts"));
+    Pod::new(&host_name, &resolv_conf, &hosts, variables.collect())
 }
 
 /// Sets the gossip address to the service's `ip`, and chooses the address to advertise if that is unspecified.

@@ -92,10 +92,10 @@ impl PeerServices {
         if is_silent {
             self.verified_addresses.clear();
         }
-        let addresses = candidates.join(" or "); let why = match candidates.is_empty() {
+        let addresses = candidates.join(" or ");
+        let why = match candidates.is_empty() {
             true => "no Service leads to its gRPC listener".to_owned(),
-            false => format!(
-                "no replica of this deployment answers at {addresses}"),
+            false => format!("no replica of this deployment answers at {addresses}"),
         };
         let is_alone = is_silent && live_peers(cluster).is_empty();
         let problem = PeerServiceNotFound { why };

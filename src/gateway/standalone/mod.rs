@@ -208,7 +208,7 @@ impl weir_ratelimit_service::standalone::Replica for ReplicaAdapter {
     fn problem_codes(&self) -> Vec<&'static str> {
         let problems = self.node.monitor.problems().into_iter();
         let findings = problems.map(|problem| problem.finding(""));
-        let urgent = findings.filter(|finding| finding.urgency > Urgency::Note); urgent.map(|finding| finding.code)
-            .collect()
+        let urgent = findings.filter(|finding| finding.urgency > Urgency::Note);
+        urgent.map(|finding| finding.code).collect()
     }
 }

@@ -87,8 +87,8 @@ impl Pod {
             }
             _ => None,
         };
-        let services = names.iter().filter_map(service); services.take(SERVICE_CANDIDATES_MAX)
-            .collect()
+        let services = names.iter().filter_map(service);
+        services.take(SERVICE_CANDIDATES_MAX).collect()
     }
 
     /// Returns whether the environment lists `service`.
@@ -107,7 +107,8 @@ impl Pod {
         }
         // The `grpc` port of any other Service may belong to an application, of which this container is a sidecar.
         let named = format!("{prefix}_SERVICE_PORT_GRPC");
-        let mut variables = self.environment.iter(); let (_, port) = variables.find(|(name, _)| name.starts_with(&named))?;
+        let mut variables = self.environment.iter();
+        let (_, port) = variables.find(|(name, _)| name.starts_with(&named))?;
         service.contains("limit").then(|| format!("{service}:{port}"))
     }
 }
