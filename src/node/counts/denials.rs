@@ -51,9 +51,8 @@ impl DenialCounters {
     /// Returns the rules that denied a request for lack of capacity after `start`.
     pub(super) fn overflowed_since(&self, start: UnixMillis) -> Vec<String> {
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let recent = rules
-            .iter()
-            .filter(|(_, counts)| counts.last_overflow_ms.load(Relaxed) > start.0);
+        let is_recent = |counts: &RuleDenials| counts.last_overflow_ms.load(Relaxed) > start.0;
+        let recent = rules.iter().filter(|(_, counts)| is_recent(counts));
         recent.map(|(rule, _)| rule.clone()).collect()
     }
 

@@ -67,10 +67,9 @@ impl CapacityStats {
             *overflows.entry(denial.rule).or_default() += denial.count;
         }
         let rules = limiter.rules();
-        let overflow_denials = rules
-            .iter()
-            .filter(|(_, rule)| !rule.has_only_windows())
-            .map(|(_, rule)| (rule.name.clone(), overflows.get(&rule.name).copied().unwrap_or(0)));
+        let keyed = rules.iter().filter(|(_, rule)| !rule.has_only_windows());
+        let names = keyed.map(|(_, rule)| &rule.name);
+        let overflow_denials = names.map(|name| (name.clone(), overflows.get(name).copied().unwrap_or(0)));
         let bans = limiter.ban_stats();
         let loss = |loss: &CapacityLoss| (loss.label(), limiter.counters().losses().total(*loss));
         Self {
