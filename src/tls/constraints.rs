@@ -165,13 +165,11 @@ fn permits_common_names(subtrees: &[Subtree], leaf: &CertFields) -> bool {
             base.is_empty() || base.starts_with(b".") || rest.is_empty() || rest.ends_with(b".")
         })
     };
+    let permits = |name: &Vec<u8>| permits_name(subtrees, DNS_TAG, |base| is_within(name, base));
+    let permits_all = |names: Vec<Vec<u8>>| names.iter().filter(|name| is_host(name)).all(permits);
     let forms = leaf.extensions.san_types.as_ref();
     forms.is_some_and(|forms| forms.contains(&DNS_TAG))
-        || leaf.attributes(COMMON_NAME).is_some_and(|names| {
-            names
-                .iter()
-                .all(|name| !is_host(name) || permits_name(subtrees, DNS_TAG, |base| is_within(name, base)))
-        })
+        || leaf.attributes(COMMON_NAME).is_some_and(permits_all)
 }
 
 /// Checks the email addresses in a subject against the email constraints (RFC 5280 §4.2.1.10).

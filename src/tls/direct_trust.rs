@@ -39,9 +39,8 @@ pub(crate) fn verify_fallback(
             _ if is_name_mismatch(&error) && !has_names => return Err(missing_san_error()),
             _ => return Err(error),
         };
-        let issuers = anchors
-            .iter()
-            .filter(|anchor| anchor.fields.subject == leaf.issuer && has_signed(anchor, &parsed, der));
+        let named = anchors.iter().filter(|it| it.fields.subject == leaf.issuer);
+        let issuers = named.filter(|anchor| has_signed(anchor, &parsed, der));
         let results = issuers.map(|issuer| check_chain(&leaf, &[&issuer.fields], role.purpose(), now));
         results.reduce(Result::or).unwrap_or_else(|| {
             Err(certificate_error(format!(

@@ -105,9 +105,8 @@ macro_rules! handshake_signatures {
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            provider()
-                .signature_verification_algorithms
-                .supported_schemes()
+            let supported = provider().signature_verification_algorithms;
+            supported.supported_schemes()
         }
     };
 }
