@@ -5,7 +5,9 @@
 
 use bytes::{Buf as _, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use weir_proxy::http1::{Decoder, Limits, FieldSpans, RequestScanner, ResponseScanner, ScanResult, StopReason, ParsedHead};
+use weir_proxy::http1::{
+    Decoder, FieldSpans, Limits, ParsedHead, RequestScanner, ResponseScanner, ScanResult, StopReason,
+};
 
 const LIMITS: Limits = Limits {
     request_line_bytes_max: 1024,

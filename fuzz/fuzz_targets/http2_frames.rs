@@ -8,7 +8,7 @@ mod frame_meter;
 #[path = "../../src/proxy/downstream/http2/open_streams.rs"]
 mod open_streams;
 
-use frame_meter::{FrameViolation, FrameMeter};
+use frame_meter::{FrameMeter, FrameViolation};
 use libfuzzer_sys::fuzz_target;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -48,7 +48,7 @@ fn meter(input: &[u8], size: usize, left: u32, sent: u32) -> (usize, Outcome) {
         passed += pass;
         result.err()
     });
-    let opened = meter.take_opened();
+    let opened = meter.take_opened_streams();
     (passed, Outcome { fault, spent, opened })
 }
 

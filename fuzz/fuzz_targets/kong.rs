@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir_config::{Config, Layer, SecretSources, HostInfo};
+use weir_config::{Config, HostInfo, Layer, SecretSources};
 use weir_kong::{PolicyMapping, convert};
 
 fuzz_target!(|text: &str| {

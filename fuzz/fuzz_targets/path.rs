@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use libfuzzer_sys::fuzz_target;
-use weir_config::request::path::{EscapedSlashes, PathError, RequestPath, RawPath, normalize};
+use weir_config::request::path::{EscapedSlashes, PathError, RawPath, RequestPath, normalize};
 
 fuzz_target!(|path: &str| {
     let strict = normalize(path, EscapedSlashes::Refuse);

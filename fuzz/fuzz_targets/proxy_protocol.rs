@@ -20,7 +20,9 @@ fuzz_target!(|bytes: &[u8]| {
         }
     }
     match whole {
-        Ok(ParseStatus::Complete { length, .. }) => assert!(length <= HEADER_BYTES_MAX && length <= bytes.len()),
+        Ok(ParseStatus::Complete { length, .. }) => {
+            assert!(length <= HEADER_BYTES_MAX && length <= bytes.len())
+        }
         Ok(ParseStatus::Partial) => assert!(bytes.len() < HEADER_BYTES_MAX),
         Err(_) => {}
     }

@@ -8,7 +8,8 @@ mod reference;
 use libfuzzer_sys::fuzz_target;
 use weir_fuzz::{Counting, live_bytes};
 use weir_proxy::usage::{
-    LlmRequest, LlmRequestError, UsageField, Iteration, ObservedUsage, Position, UsageScanner, ShortText, UsageFilter,
+    BodyPosition, LlmRequest, LlmRequestError, ModelRun, ObservedUsage, ShortText, UsageField, UsageFilter,
+    UsageScanner,
 };
 
 #[global_allocator]
@@ -22,7 +23,10 @@ fuzz_target!(|body: &[u8]| {
     scanner.feed(body);
     assert!(live_bytes() - before <= 32 << 10);
     let whole = scanner.observed();
-    let _ = (whole.reported(true), whole.by_model(whole.estimated(u64::MAX)));
+    let _ = (
+        whole.reported_tokens(true),
+        whole.tokens_by_model(whole.estimated_tokens(u64::MAX)),
+    );
 
     let part_bytes = body.len() % 61 + 2;
     assert_eq!(reference::scan(body, 1), *whole);

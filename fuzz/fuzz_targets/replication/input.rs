@@ -7,8 +7,8 @@ use arbitrary::{Result, Unstructured};
 use weir_core::bounded::{TokenReply, TokenRequest, replica_hash};
 use weir_core::gossip::codec;
 use weir_core::gossip::codec::{
-    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_MAX, Grant, Interval, ReceivedInterval,
-    Transfer, TransferKind,
+    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_MAX, Grant, Interval,
+    ReceivedInterval, Transfer, TransferKind,
 };
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::{KeyHash, RowKey, Rule, RuleId, UnixMillis, Window};

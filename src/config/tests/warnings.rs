@@ -204,7 +204,7 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
         (route("hosts: []"), "matches all hosts"),
         ("rules:".to_owned(), "rules: has no value"),
     ] {
-        let found = warnings(&format!("{BASE}{text}"));
+        let found = warnings(&format!("{BASE_YAML}{text}"));
         assert!(
             matches!(&found[..], [one] if one.contains(expected)),
             "{text}: {found:#?}"
@@ -230,7 +230,7 @@ fn effective_settings_and_the_examples_get_no_warning() {
         "cluster: {seeds: ['127.0.0.2:1', 'localhost:1', '[::1]:1']}".to_owned(),
         "tracing: {sample: 0.01}\nkubernetes: {enabled: false, take_over: []}".to_owned(),
     ];
-    let own = own.map(|text| (text.clone(), format!("{BASE}{text}")));
+    let own = own.map(|text| (text.clone(), format!("{BASE_YAML}{text}")));
     let found = own
         .into_iter()
         .chain(examples())

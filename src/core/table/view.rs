@@ -89,7 +89,7 @@ pub struct CounterStats {
     pub evicted: u64,
     /// The number of new rows rejected by a full table since startup.
     pub refused: u64,
-    /// The number of requests under a bounded rule that a full table could not count since startup. [`weir_rules::Overflow`]
+    /// The number of requests under a bounded rule that a full table could not count since startup. [`weir_rules::OverflowPolicy`]
     /// determines their outcome.
     pub overflowed: u64,
 }

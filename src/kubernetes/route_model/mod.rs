@@ -10,7 +10,7 @@ mod matches;
 mod route;
 mod rule;
 
-pub(crate) use filters::{Filters, RedirectAction, cors_origin_match};
+pub(crate) use filters::{RedirectAction, cors_origin_match};
 pub(crate) use matches::{Match, Path, ValueMatch, normalize_path, trim_trailing_slash};
 pub(crate) use route::{Route, validate_rules};
 pub(crate) use rule::{Action, Backend, Rule, WEIGHT_MAX};

@@ -6,7 +6,7 @@ use http::{HeaderMap, Method};
 use rand::Rng;
 use weir_config::Config;
 
-use super::access_log::Outcome;
+use super::access_log::RequestOutcome;
 
 /// Would export spans in a build with the `otlp` feature.
 pub enum RequestTracer {}
@@ -46,7 +46,7 @@ impl RequestSpan {
         match *self {}
     }
 
-    pub(crate) fn end(self, _: &Outcome) {
+    pub(crate) fn end(self, _: &RequestOutcome) {
         match self {}
     }
 }

@@ -10,7 +10,7 @@ use weir_core::decide::Charge;
 pub struct Request {
     /// The request's charges, each under a different rule.
     pub charges: SmallVec<[Charge; 2]>,
-    /// The longest wait for tokens. [`World::set_confirmation_patience`] bounds the wait for a lease.
+    /// The longest wait for tokens. [`World::set_confirmation_patience`](crate::World::set_confirmation_patience) bounds the wait for a lease.
     pub wait: Duration,
     /// The time after which the client disconnects if it has no response.
     pub stays: Duration,

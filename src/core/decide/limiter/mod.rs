@@ -157,7 +157,7 @@ impl Limiter {
         Ok(self.peek(&[charge], now).windows)
     }
 
-    /// Returns the names of recent keys. The caller of a decision records the name if [`Decision::created`] is set.
+    /// Returns the names of recent keys. The caller of a decision records the name if [`Decision::created`](crate::decide::Decision::created) is set.
     #[must_use]
     pub fn names(&self) -> &KeyNames {
         &self.names
