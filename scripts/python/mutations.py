@@ -50,7 +50,7 @@ MUTATIONS = [
     Mutation(
         "no-sliding",
         "table/sliding.rs",
-        "let weighted = scale_up(previous.hits, left, length);",
+        "let weighted = mul_div_ceil(previous.hits, left, length);",
         "$ if ON { return 0; }",
         NO_FAULT,
     ),
@@ -66,7 +66,7 @@ MUTATIONS = [
     Mutation(
         "silent-peer-blocks-pools",
         "lease/pool/ledger/mod.rs",
-        "let free = if self.has_unknown(view.cluster)",
+        "let free = if self.any_usage_unknown(view.cluster)",
         "$ || ON && !view.suspects.is_empty()",
         "tests::levels::no_change_of_the_arbiter",
     ),
@@ -81,7 +81,7 @@ MUTATIONS = [
     Mutation(
         "unreported-nodes-hold-nothing",
         "lease/window/ledger.rs",
-        "size::upper_bound(count, self.room, cluster.nodes)",
+        "size::upper_bound(count, self.effective_limit, cluster.nodes)",
         "if ON { 0 } else { $ }",
         NO_FAULT,
     ),
@@ -89,7 +89,7 @@ MUTATIONS = [
     Mutation(
         "grants-of-any-term",
         "lease/window/account.rs",
-        "grant.term != self.term",
+        "grant.term != self.lease_term",
         "$ && !ON",
         "tests::bursts::a_grant_that_a_recall",
     ),
@@ -133,28 +133,28 @@ MUTATIONS = [
     Mutation(
         "polled-tokens-charged-twice",
         "lease/pool/state/account.rs",
-        "self.charged.wrapping_sub(self.spent()).min(0)",
+        "self.charged_tokens.wrapping_sub(self.spent()).min(0)",
         "if ON { 0 } else { $ }",
         "tests::levels::a_new_arbiter_charges",
     ),
     Mutation(
         "grants-survive-stalls",
         "lease/mod.rs",
-        "LeaseMessage::PoolGrant(_) if self.stall.is_draining(now.monotonic)",
+        "LeaseMessage::PoolGrant(_) if self.stall_detector.is_draining(now.monotonic)",
         "$ && !ON",
         "directed::a_node_that_was_declared_dead",
     ),
     Mutation(
         "costs-wait-for-the-tick",
         "lease/pool/state/mod.rs",
-        "self.uncharged() > self.shape.report_threshold()",
+        "self.uncharged_usage() > self.shape.report_threshold()",
         "$ && !ON",
         "tests::levels::a_crash_returns",
     ),
     skip(
         "no-poll-by-successors",
         "lease/pool/ledger/mod.rs",
-        "is_unknown",
+        "has_unknown_usage",
         "false",
         "tests::pools::a_new_arbiter_grants_no",
     ),
@@ -162,14 +162,14 @@ MUTATIONS = [
     Mutation(
         "first-round-denies-slots",
         "lease/pool/ledger/rounds.rs",
-        "(self.has_recalled ||",
-        "(ON || self.has_recalled ||",
+        "(self.has_finished_recall ||",
+        "(ON || self.has_finished_recall ||",
         "tests::pools::a_worker_that_moves",
     ),
     Mutation(
         "no-implicit-pause",
         "lease/pool/arbiter.rs",
-        "now.monotonic + IMPLICIT_PAUSE",
+        "now.monotonic + IMPLICIT_LEASE_PAUSE",
         "if ON { now.monotonic } else { $ }",
         "tests::pools::a_node_that_leaves",
     ),
@@ -189,21 +189,21 @@ MUTATIONS = [
     Mutation(
         "no-rejoin",
         "lease/handover.rs",
-        "self.peers.all_confirmed()",
+        "self.peers.is_condition_confirmed()",
         "(ON || $)",
         "tests::bursts::after_a_long_stall",
     ),
     Mutation(
         "one-cluster-size",
         "lease/mod.rs",
-        "self.peers.size_range = (smallest.max(2), largest);",
+        "self.peers.cluster_size_range = (smallest.max(2), largest);",
         "let (smallest, largest) = if ON { (self.peers.nodes(), self.peers.nodes()) } else { (smallest, largest) }; $",
         "tests::bursts::nodes_that_learn",
     ),
     Mutation(
         "slow-nodes-keep-no-grants",
         "lease/window/ledger.rs",
-        "count.max(entry.map_or(0, |entry| entry.covered))",
+        "count.max(entry.map_or(0, |entry| entry.covered_count))",
         "if ON { count } else { $ }",
         "tests::bursts::the_grants_that_a_lagging_node",
     ),
@@ -218,7 +218,7 @@ MUTATIONS = [
     Mutation(
         "no-batches",
         "lease/peers/peer_set.rs",
-        "|| !self.is_urgent",
+        "|| !self.has_urgent_message",
         "$ && !ON",
         "tests::bursts::a_flood_of_new",
     ),
@@ -233,7 +233,7 @@ MUTATIONS = [
     Mutation(
         "no-settling",
         "lease/handover.rs",
-        "now.monotonic + self.peers.settling_time()",
+        "now.monotonic + self.peers.propagation_time()",
         "if ON { now.monotonic } else { $ }",
         FAULTY_NODE,
     ),
@@ -242,8 +242,8 @@ MUTATIONS = [
     Mutation("leaving-is-silent", "lease/handover.rs", "if self.pools.is_leaving", "$ && !ON", NO_FAULT),
     skip("takeovers-unreported", "lease/health.rs", "record_takeover", "", PARTITION),
     skip("full-table-unreported", "table/capacity_loss.rs", "lost_counters", "0", FULL_TABLE),
-    skip("starvation-blames-network", "lease/peers/link.rs", "record_slow", "", STARVED),
-    skip("starvation-blames-clock", "lease/handover.rs", "is_behind", "false", STARVED),
+    skip("starvation-blames-network", "lease/peers/link.rs", "record_slow_frame", "", STARVED),
+    skip("starvation-blames-clock", "lease/handover.rs", "has_socket_backlog", "false", STARVED),
 ]
 
 

@@ -40,7 +40,7 @@ from .workloads import BROWSER_HEADERS, headers
 
 WINDOWS = [NEVER_DENIES, "100000000000/hour"]
 # These run on a timer and once per window, so their cost per request would depend on the speed of the machine.
-PERIODIC_FUNCTIONS = ["MemorySampler::sample", "CounterTable*::sweep_ended"]
+PERIODIC_FUNCTIONS = ["MemorySampler::sample", "CounterTable*::sweep_ended_rows"]
 # With fewer, the varying cost of opening connections is visible in the difference.
 REQUESTS_PER_CONNECTION_MIN = 30
 
