@@ -177,7 +177,7 @@ def frozen_arbiter(report: Report, replicas: list[Replica]) -> None:
     """A limit below the replica count needs a lease for every hit, and the oldest replica grants all of them.
 
     It is frozen for one call at a time, so that it remains the arbiter. Only calls with a counted timeout are measured.
-    A busy machine adds time to them, so `src/ratelimit-service/tests/burst.rs` tests the exact bound on a virtual clock.
+    A busy machine adds time to them, so `src/ratelimit-service/tests/burst.rs` tests the exact bound in virtual time.
     """
     arbiter, asked, *_ = sorted(replicas, key=Replica.generation)
     clients, waits = itertools.count(), list[float]()
