@@ -71,12 +71,13 @@ fn describe_message(message: LeaseMessage) -> (&'static str, Value) {
         ),
         LeaseMessage::PoolReport(report) => (
             "pool_report",
-            fields!(report: serial term round used charged unused granted demand next_cost nanos_to_full idle_millis
-                has_mixed_costs has_queued needs_decision is_closing; "shape": shape(report.shape)),
+            fields!(report: serial term round used charged unused granted next_cost nanos_to_full idle_millis
+                has_mixed_costs has_queued needs_decision is_closing; "shape": shape(report.shape); "wanted": report.demand),
         ),
         LeaseMessage::PoolGrant(grant) => (
             "pool_grant",
-            fields!(grant: serial term granted charged nanos_to_full used_by_others denied_before available may_keep is_closed),
+            fields!(grant: serial term granted charged nanos_to_full denied_before available may_keep is_closed;
+                "others": grant.used_by_others),
         ),
         LeaseMessage::PoolRecall(recall) => (
             "pool_recall",
