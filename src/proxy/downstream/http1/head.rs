@@ -168,21 +168,24 @@ mod tests {
             render(get, 200, Some(9), Some(2)),
             "content-length: 2, Length(2) true"
         );
-        assert_eq!(render(get, 200, None, Some(0)), "content-length: 0, Over true");
+        assert_eq!(render(get, 200, None, Some(0)), "content-length: 0, Done true");
         assert_eq!(
             render(get, 200, None, None),
             "transfer-encoding: chunked, Chunked([]) true"
         );
-        assert_eq!(render(get, 204, Some(9), Some(9)), "Over true");
-        assert_eq!(render(get, 304, Some(9), Some(0)), "content-length: 9, Over true");
+        assert_eq!(render(get, 204, Some(9), Some(9)), "Done true");
+        assert_eq!(render(get, 304, Some(9), Some(0)), "content-length: 9, Done true");
         assert_eq!(
             render("HEAD / HTTP/1.1", 200, Some(9), Some(0)),
-            "content-length: 9, Over true"
+            "content-length: 9, Done true"
         );
-        assert_eq!(render(old, 204, None, None), "connection: keep-alive, Over true");
-        assert_eq!(render(old, 200, None, None), "connection: close, Rest false");
+        assert_eq!(render(old, 204, None, None), "connection: keep-alive, Done true");
+        assert_eq!(
+            render(old, 200, None, None),
+            "connection: close, UntilClose false"
+        );
         for last in ["GET / HTTP/1.0", "GET / HTTP/1.1\r\nConnection: te, CLOSE"] {
-            assert_eq!(render(last, 204, None, None), "connection: close, Over false");
+            assert_eq!(render(last, 204, None, None), "connection: close, Done false");
         }
     }
 }
