@@ -611,7 +611,7 @@ mod tests {
                 "{token} {query}"
             );
         }
-        // Who gives no time has no token believed.
+        // Without a time, no token is accepted.
         let headers = header_map(&[("authorization", &format!("Bearer {good}"))]);
         let identified = directory.identify(&sources[1..], &headers, "");
         assert_eq!(identified.unwrap_err(), AuthFailure::Missing);

@@ -103,7 +103,7 @@ mod tests {
         let lease = a.acquire(json!({}), "1");
         assert!(!b.can_acquire(&lease, start));
         assert!(!b.can_acquire(&lease, start + DURATION - Duration::from_millis(1)));
-        // Renewed: whatever the times in it say, it is new to whoever looks.
+        // A renewed lease is new to each observer, regardless of its timestamps.
         let lease = a.acquire(lease, "2");
         assert!(!b.can_acquire(&lease, start + DURATION));
         assert!(!b.can_acquire(&lease, start + DURATION * 2 - Duration::from_millis(1)));

@@ -242,7 +242,7 @@ mod tests {
         let rows = snapshot(&nodes[1], 5);
         assert_eq!(rows.len(), 1, "seconds are not kept: {rows:?}");
         assert_eq!((rows[0].subject.clone(), rows[0].count), (Some(replica(0, 1)), 6));
-        // Everybody starts anew; only one has a snapshot.
+        // All nodes restart, and only one has a snapshot.
         let mut nodes = [start(0, 2, SyncMode::Gossip), start(1, 2, SyncMode::Gossip)];
         assert_eq!(nodes[1].replication.restore(&rows, now(0)), 1);
         assert_eq!(

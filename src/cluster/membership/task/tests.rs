@@ -98,7 +98,7 @@ fn send_packet(network: &SharedNetwork, from: SocketAddr, to: SocketAddr, bytes:
                 } else {
                     &mailbox.messages
                 };
-                // Whoever stopped reading has crashed.
+                // A node that stopped reading has crashed.
                 let _ = queue.send((from, bytes));
             }
         });

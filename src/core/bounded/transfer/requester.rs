@@ -14,14 +14,14 @@ use crate::gossip::rows::origin::Origin;
 use crate::table::tokens::Shortfall;
 use crate::table::{RowRef, RowView};
 
-/// How long a replica waits for its own share of a new window before it requests tokens. The roster decides shares when the
+/// The time that a replica waits for its own share of a new window before it requests tokens. The roster decides shares when the
 /// window starts.
 const SHARE_WAIT: Duration = Duration::from_millis(10);
 
-/// How long a denied request counts as demand for tokens, whether it waits or its client retries.
+/// The time for which a denied request counts as demand for tokens, whether it waits or its client retries.
 const DEMAND_TTL: Duration = Duration::from_millis(100);
 
-/// How long all peers must stay out of tokens before a request of several hits is denied: a few round trips in one data centre.
+/// The time that all peers must be out of tokens before a request of several hits is denied: a few local round trips.
 /// Tokens in transit between two peers are reported by neither. A single token is soon spent by its recipient, so a request of
 /// one hit does not wait.
 const EXHAUSTION_CONFIRM_DELAY: Duration = Duration::from_millis(5);

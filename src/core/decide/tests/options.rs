@@ -55,7 +55,7 @@ fn a_full_minute_is_given_back_bit_by_bit_in_the_next() {
         (denied.reason, denied.windows[0].reset_seconds),
         (DenialReason::Limit, 1)
     );
-    // Whoever stays away for two windows has all of it again.
+    // A client that is idle for two windows has its whole limit again.
     assert_eq!(limiter.peek(&[charge(0)], at(180)).windows[0].remaining, 60);
     assert_eq!(admit(180), 60);
 }

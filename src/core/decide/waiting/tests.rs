@@ -188,7 +188,7 @@ fn the_room_is_bounded_for_each_row_and_in_all() {
         (TOKEN_WAITERS_MAX, TOKEN_WAITERS_MAX)
     );
     assert_eq!(queues.stats().turned_away, 20);
-    // Whoever is turned away by one row waits for no other.
+    // A request that one row rejects waits for no other.
     inside.pop();
     assert!(queues.enter(&[shortfall(30, 7), shortfall(0, 1)]).is_none());
     assert_eq!(
