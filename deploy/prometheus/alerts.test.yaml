@@ -129,8 +129,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, service: s}
             exp_annotations:
-              summary: The sync mode of n/s has been overridden for a day
-              description: "The mode was set with `weir mode`. Revert it or add it to the configuration, because the override is lost when all nodes restart."
+              summary: The sync mode of n/s has differed from the configuration for a day
+              description: "The mode was set with `weir mode`. Revert it or add it to the configuration, because the runtime change is lost when all nodes restart."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirmodeforgotten
 
   - name: degraded burst protection names the peer, but not during a short rollout

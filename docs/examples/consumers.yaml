@@ -1,4 +1,4 @@
-# API key authentication with free and paid tiers, and a custom plan for one customer.
+# API key authentication with free and paid plans, and a custom one for one customer.
 node_id: a
 listen: 127.0.0.1:8000
 

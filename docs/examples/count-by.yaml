@@ -1,4 +1,4 @@
-# Rate limit keys. A request must pass every rule that applies to it.
+# Counter keys. A request must pass every rule that applies to it.
 node_id: a
 listen: 127.0.0.1:8000
 

@@ -220,11 +220,11 @@ fn overridden_limits(changed: &[RuleView]) -> Option<Finding> {
     });
     let remedy = match changed.iter().all(|rule| rule.until.is_some()) {
         true => {
-            "no action needed: the override expires automatically; to revert now, run `weir limits unset RULE`"
+            "no action needed: the runtime change expires automatically; to revert now, run `weir limits unset RULE`"
         }
         false => "copy permanent changes into the configuration, then run `weir limits unset RULE`",
     };
-    let problem = format!("limits overridden at runtime: {}", join_names(changes));
+    let problem = format!("limits changed at runtime: {}", join_names(changes));
     Some(Finding::new(Urgency::Note, "limits-changed", problem, remedy))
 }
 
@@ -384,7 +384,7 @@ mod tests {
         assert!(clocks.starts_with("the clock of b is 2.0 s behind a"), "{clocks}");
         assert_eq!(
             status.findings[8].problem,
-            "limits overridden at runtime: rule login set to 9/minute until T"
+            "limits changed at runtime: rule login set to 9/minute until T"
         );
         assert_eq!(status.mode_configured, Some(SyncMode::Bounded));
     }

@@ -314,12 +314,12 @@ impl Gateway {
         }
         match self.node.leave().await {
             Ok(LeaveOutcome::Acknowledged) => {
-                info!("left the cluster; peers acknowledged the final counts and token handoff");
+                info!("left the cluster; peers acknowledged the final counts and allowance handoff");
             }
             Ok(LeaveOutcome::TimedOut) => {
                 warn!(
                     "timed out leaving the cluster: a peer did not acknowledge the final counts, or no \
-                 successor accepted the tokens"
+                 peer accepted the allowance"
                 );
             }
             Err(error) => warn!(%error, "failed to leave the cluster gracefully"),

@@ -177,7 +177,7 @@ impl Gateway {
         for (rule, change) in changed {
             weir_telemetry::log::warn!(
                 rule, since = %change.at,
-                "a runtime override takes precedence over this rule's configured limits; remove it with \
+                "a runtime change takes precedence over this rule's configured limits; remove it with \
                  `weir limits unset`"
             );
         }

@@ -121,9 +121,9 @@ pub struct RatelimitSnapshot {
     pub denied_without_share: u64,
     /// Calls that began to wait for tokens.
     pub waits_started: u64,
-    /// Calls that could not wait for tokens because too many were already waiting.
+    /// Calls that could not wait for allowance because too many were already waiting.
     pub turned_away: u64,
-    /// Completed waits for tokens by outcome, in the order of [`WaitOutcome::ALL`].
+    /// Completed waits for allowance by outcome, in the order of [`WaitOutcome::ALL`].
     pub waits: [u64; WaitOutcome::ALL.len()],
     /// A histogram of wait durations: one count for each of [`LATENCY_BUCKETS`], then one for longer waits.
     pub wait_time: [u64; LATENCY_BUCKETS.len() + 1],

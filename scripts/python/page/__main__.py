@@ -34,7 +34,7 @@ def shows(report: Report, browser: Browser, nodes: list[Node]) -> None:
     complaints: list[str] = []
     page = opened(browser, nodes[0], complaints, viewport=WIDE)
     # The start of the browser can stall a node, which causes a note.
-    page.get_by_text(re.compile(r"3 of 3 nodes ready\. No (problems found|urgent problems)")).wait_for()
+    page.get_by_text(re.compile(r"3 of 3 nodes ready\. No (urgent )?findings")).wait_for()
     rows = page.locator("#limits tr").all_inner_texts()
     report.check("the fullest client comes first, marked", "acme" in rows[0] and "rate limited" in rows[0], str(rows))
     report.check("a client's name stays text", any(HOSTILE in row for row in rows), str(rows))
@@ -66,7 +66,7 @@ def shows(report: Report, browser: Browser, nodes: list[Node]) -> None:
     page.get_by_role("button", name="Switch to local").click()
     page.get_by_text("Switched to local mode.").wait_for()
     wait_until("all nodes follow", lambda: [mode_of(node) for node in nodes] == ["local"] * 3)
-    page.get_by_text("1 problem needs attention.").wait_for()
+    page.get_by_text("1 finding needs attention.").wait_for()
     report.equal("no complaint of the browser", complaints, [])
     page.close()
 
@@ -78,9 +78,9 @@ def mentions_notes(report: Report, browser: Browser, node: Node) -> None:
     with urllib.request.urlopen(f"{url(node.admin)}/v1/status", timeout=5) as answer:
         status = json.load(answer)
     page.route("**/v1/status", lambda route: route.fulfill(json={**status, "findings": findings}))
-    page.get_by_text("No problems found.").wait_for()
+    page.get_by_text("No findings.").wait_for()
     findings.append({"urgency": "note", "code": "x", "problem": "a stalled", "remedy": "no action needed"})
-    page.get_by_text("No urgent problems, but see the notes.").wait_for()
+    page.get_by_text("No urgent findings, but see the notes.").wait_for()
     report.equal("the summary links to a note", page.locator("#to-findings").is_visible(), True)
     page.close()
 
@@ -218,7 +218,7 @@ def lifts_a_ban(report: Report, browser: Browser) -> None:
 def pictures(browser: Browser, nodes: list[Node]) -> None:
     figures = root() / "docs" / "figures"
     page = opened(browser, nodes[0], [], viewport={"width": 1200, "height": 1000})
-    page.get_by_text("No problems found.").wait_for()
+    page.get_by_text("No findings.").wait_for()
     page.locator("#limits").get_by_role("button", name="Raise the limit of globex").click()
     page.get_by_role("button", name="Set limit").click()
     page.locator("#overrides").get_by_text("globex").wait_for()

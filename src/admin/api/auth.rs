@@ -40,7 +40,7 @@ pub(super) fn check_access(token: Option<&TokenDigest>, headers: &HeaderMap) -> 
         Some(token) => (!has_token(headers, token)).then(unauthorized),
         None if is_cross_origin(headers) => Some(error_response(
             StatusCode::FORBIDDEN,
-            "cross-origin browser requests require a token: set `admin.token`, or use the `weir` CLI or curl",
+            "cross-origin browser requests require an admin token: set `admin.token`, or use the `weir` CLI or curl",
         )),
         // Without a token, the admin API listens only on loopback.
         None => (!cross_site::has_loopback_host(headers)).then(|| {

@@ -73,7 +73,7 @@ pub(crate) async fn apply(
         (Vec::new(), UnixMillis(0))
     } else {
         let problem = format!(
-            "this client has no runtime limit under rule `{}`; `weir limits clients` lists them",
+            "this client has no client limit under rule `{}`; `weir limits clients` lists them",
             rule.name
         );
         return Err(AdminError::NotFound(problem));
@@ -140,7 +140,7 @@ fn check_client(
 ) -> Result<(), AdminError> {
     if rule.count_by == CountBy::Descriptor {
         let problem =
-            "descriptors take no per-client limits or bans: add the value to the domain's configuration";
+            "descriptors take no client limits or bans: add the value to the domain's configuration";
         return Err(AdminError::Conflict(problem.to_owned()));
     }
     let Some(name) = &request.client else {
@@ -199,7 +199,7 @@ fn read_limits(
     }
     if rule.mode_in(limiter.mode()) == SyncMode::Bounded {
         return Err(AdminError::Conflict(format!(
-            "rule `{name}` is in bounded mode, which allocates tokens by one limit for all clients: add a tier for this client"
+            "rule `{name}` is in bounded mode, which divides one limit for all clients into allowances: add a plan for this client"
         )));
     }
     let tracked = family.tracked_tier(limiter, key, now);

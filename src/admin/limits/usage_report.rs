@@ -212,7 +212,7 @@ fn validate_scope(
     let family = RuleFamily::find(rules, &scope.rule)?;
     let name = &family.rule.name;
     if *name != scope.rule {
-        let problem = format!("a report covers all tiers: use the rule `{name}`");
+        let problem = format!("a report covers all plans: use the rule `{name}`");
         return Err(AdminError::Invalid(problem));
     }
     if !limiter.clients().rule_properties(family.rule).reports_usage {
@@ -248,7 +248,7 @@ async fn scan(node: &Arc<dyn Node>, scanner: &TableScanner, scope: ReportScope) 
     periods.extend(entries.iter().map(|it| it.period));
     for period in periods.into_iter().filter(|it| !configured.contains(it)) {
         let gap = format!(
-            "`{period}` hits may be missing: the period was removed, or only a runtime limit has it; select the billing \
+            "`{period}` hits may be missing: the period was removed, or only a runtime change or client limit has it; select the billing \
              period with `--period`"
         );
         completeness.gaps.push((period, gap));

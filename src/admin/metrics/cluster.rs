@@ -106,7 +106,7 @@ pub(super) const REPLICATION_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "replication_rows",
         &[],
-        "Number of replicated counter rows stored, across all replicas",
+        "Number of replicated counter rows stored, across all nodes",
         |it, to| to.one(it.replication.rows),
     ),
     counter(
@@ -142,7 +142,7 @@ pub(super) const REPLICATION_METRICS: &[Metric<Metrics>] = &[
     counter(
         "replication_rows_adopted",
         &[],
-        "Counter rows of dead replicas that this node took over replicating",
+        "Counter rows of dead nodes that this node took over replicating",
         |it, to| to.one(it.replication.rows_adopted),
     ),
     gauge(
@@ -163,19 +163,19 @@ pub(super) const ROSTER_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "roster_members",
         &[],
-        "Number of replicas in the bounded mode roster, including this one",
+        "Number of nodes in the bounded mode roster, including this one",
         |it, to| to.one(it.roster.members),
     ),
     gauge(
         "roster_members_missing",
         &[],
-        "Number of roster members that are dead or do not list this replica in their roster",
+        "Number of roster members that are dead or do not list this node in their roster",
         |it, to| to.one(it.roster.members_missing),
     ),
     counter(
         "shares_decided",
         &[],
-        "Windows for which this node was allocated a share of the tokens",
+        "Windows for which this node was allocated a share of the allowance",
         |it, to| to.one(it.roster.shares_decided),
     ),
     gauge(
@@ -187,7 +187,7 @@ pub(super) const ROSTER_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "estates_inherited",
         &[],
-        "Number of departed replicas whose tokens were handed off to this node",
+        "Number of departed nodes whose allowance was handed off to this node",
         |it, to| to.one(it.roster.inherited),
     ),
     counter(
@@ -202,19 +202,19 @@ pub(super) const TOKEN_METRICS: &[Metric<Metrics>] = &[
     counter(
         "rights_asks",
         &[],
-        "Token requests sent to peers, including retries",
+        "Allowance requests sent to peers, including retries",
         |it, to| to.one(it.transfers.asks),
     ),
     counter(
         "rights_asks_empty",
         &[],
-        "Token requests that a peer answered with no tokens left",
+        "Allowance requests that a peer answered with none left",
         |it, to| to.one(it.transfers.answers_empty),
     ),
     counter(
         "rights_moved",
         &["direction"],
-        "Tokens granted to and received from peers",
+        "Allowance granted to and received from peers, in hits",
         |it, to| {
             let transfers = &it.transfers;
             to.each(&[("granted", transfers.granted), ("received", transfers.received)]);
@@ -223,43 +223,43 @@ pub(super) const TOKEN_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "rights_rows",
         &[],
-        "Number of counters with token transfers or token requests",
+        "Number of counters with allowance transfers or requests",
         |it, to| to.one(it.transfers.rows),
     ),
     gauge(
         "rights_rows_exhausted",
         &[],
-        "Number of counters with token transfers or requests for which no live node has tokens left",
+        "Number of counters with allowance transfers or requests for which no live node has any left",
         |it, to| to.one(it.transfers.exhausted),
     ),
     counter(
         "rights_waits_started",
         &[],
-        "Requests that started waiting for tokens",
+        "Requests that started waiting for allowance",
         |it, to| to.one(it.waits.started),
     ),
     counter(
         "rights_waits_turned_away",
         &[],
-        "Requests that could not wait for tokens because the wait queue was full",
+        "Requests that could not wait for allowance because the wait queue was full",
         |it, to| to.one(it.waits.turned_away),
     ),
     counter(
         "rights_waits",
         &["outcome"],
-        "Completed waits for tokens",
+        "Completed waits for allowance",
         |it, to| to.each(&it.waits.ended),
     ),
     histogram(
         "rights_wait_seconds",
         &[],
-        "Time requests spent waiting for tokens",
+        "Time requests spent waiting for allowance",
         |it, to| to.one(&it.waits.duration),
     ),
     counter(
         "denied_short_of_rights",
         &[],
-        "Requests denied because this node had no tokens, although peers may have had some",
+        "Requests denied because this node had no allowance, although peers may have had some",
         |it, to| to.one(it.waits.denied_short),
     ),
     counter(

@@ -93,7 +93,7 @@ pub(super) const TRANSPORT_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "limits_changed",
         &[],
-        "Number of rules whose limits are overridden at runtime",
+        "Number of rules with a runtime change",
         |it, to| to.one(it.limits_changed),
     ),
     counter(

@@ -44,10 +44,10 @@ fn format_roster(roster: &RosterView) -> String {
         out += &line(&format!("window/{}", share.period), &describe_share(share));
     }
     for replica in &roster.inherited {
-        out += &line(replica, "handed off its tokens to this node");
+        out += &line(replica, "handed off its allowance to this node");
     }
     for handoff in roster.wills.iter().filter(|handoff| !handoff.executed) {
-        let text = format!("is handing off its tokens to {}", handoff.heir);
+        let text = format!("is handing off its allowance to {}", handoff.heir);
         out += &line(&handoff.leaver, &text);
     }
     out
@@ -137,7 +137,7 @@ mod tests {
                 "b dead since 11:59, does not list this node",
                 "c takes no share of windows after 11:58",
                 "window/minute from 12:00: no share: no roster record received from member b/1",
-                "c/1 handed off its tokens to this node",
+                "c/1 handed off its allowance to this node",
             ]
         );
         roster.shares = vec![share(Some(2), None)];

@@ -71,10 +71,10 @@ fn headline(status: &StatusView) -> String {
     let mode = status.mode.map_or(String::new(), |mode| format!(", {mode} mode"));
     let urgent = status.findings.iter().filter(|it| it.urgency > Urgency::Note);
     let attention = match urgent.count() {
-        0 if status.findings.is_empty() => "No problems found.".to_owned(),
-        0 => "No urgent problems, but see the notes.".to_owned(),
-        1 => "1 problem needs attention:".to_owned(),
-        count => format!("{count} problems need attention:"),
+        0 if status.findings.is_empty() => "No findings.".to_owned(),
+        0 => "No urgent findings, but see the notes.".to_owned(),
+        1 => "1 finding needs attention:".to_owned(),
+        count => format!("{count} findings need attention:"),
     };
     format!("{nodes} {noun}, {ready}{mode}. {attention}\n")
 }
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(
             lines(&status),
             [
-                "2 nodes, 1 ready, 1 unknown, gossip mode. No problems found.",
+                "2 nodes, 1 ready, 1 unknown, gossip mode. No findings.",
                 "",
                 "NODE STATE MODE CONFIG CLOCK VERSION LISTEN ADMIN",
                 "a ready gossip same 0 ms ? 127.0.0.1:8000 127.0.0.1:8001",
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!(
             lines(&status)[..3],
             [
-                "1 node, all ready, gossip mode. 1 problem needs attention:",
+                "1 node, all ready, gossip mode. 1 finding needs attention:",
                 "",
                 "!! it burns.",
             ]
@@ -194,7 +194,7 @@ mod tests {
         status.findings[0].urgency = Urgency::Note;
         assert_eq!(
             lines(&status)[0],
-            "1 node, all ready, gossip mode. No urgent problems, but see the notes."
+            "1 node, all ready, gossip mode. No urgent findings, but see the notes."
         );
     }
 }

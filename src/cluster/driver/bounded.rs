@@ -98,7 +98,7 @@ impl EscrowDriver {
         }
         let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
         for replica in &outcome.inherited {
-            info!(target: LOG_TARGET, %replica, "inherited the tokens of a departed replica");
+            info!(target: LOG_TARGET, %replica, "took over the allowance of a departed node");
         }
         self.publish_records();
     }
@@ -116,7 +116,7 @@ impl EscrowDriver {
     pub(crate) fn forget_node(&mut self, node: &NodeId, now: Now) -> Result<Vec<ReplicaId>, ForgetError> {
         let removed = self.escrow.forget(node, now.wall)?;
         for replica in &removed {
-            warn!(target: LOG_TARGET, %replica, "replica removed from the roster by an operator; it gets no share of later windows");
+            warn!(target: LOG_TARGET, %replica, "node removed from the roster by an operator; it gets no share of later windows");
         }
         self.publish_records();
         Ok(removed)

@@ -116,14 +116,14 @@ impl ShareNotice {
             } => warn!(
                 target: LOG_TARGET, %period, %until, %reason,
                 "no share of the current window; `bounded.when_without_share` applies to requests for \
-                 which peers grant no tokens"
+                 which peers grant no allowance"
             ),
             Self::ShareRestored { period, members } => {
                 info!(target: LOG_TARGET, %period, members, "this node has a share again");
             }
             Self::StaleReplica { replica } => warn!(
                 target: LOG_TARGET, %replica,
-                "a previous incarnation of a restarted node is still in the roster, and its share is \
+                "the previous process of a restarted node is still in the roster, and its share is \
                  unusable; run `weir roster forget {}`, or set `bounded.retire_on_restart` if the \
                  platform guarantees that the old process has stopped",
                 replica.node

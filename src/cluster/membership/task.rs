@@ -262,7 +262,7 @@ impl Membership {
             if known.version == 0 && known.mode != received.mode {
                 warn!(
                     mode = %received.mode, configured = %known.mode,
-                    "cluster sync mode was set with `weir mode` and overrides the configured mode"
+                    "cluster sync mode was set with `weir mode` and replaces the configured mode"
                 );
             } else {
                 info!(mode = %received.mode, version = received.version, "cluster sync mode changed");
@@ -334,7 +334,7 @@ impl Membership {
             let windows = change.windows.as_ref();
             let windows = windows.map(|windows| windows.iter().map(ToString::to_string).collect::<Vec<_>>());
             let windows = windows.map_or_else(|| "as configured".to_owned(), |windows| windows.join(", "));
-            info!(%rule, %windows, by = %change.by, version = change.count(), "limit override changed");
+            info!(%rule, %windows, by = %change.by, version = change.count(), "runtime changes updated");
         }
         self.publish(LIMITS_KEY, changes.to_text()).await;
         drop(self.flusher.request());

@@ -157,7 +157,7 @@ impl<R: Read> Reader<R> {
         bytes.read_exact(&mut written_at)?;
         let limits = read_length_prefixed(&mut bytes, LIMITS_BYTES_MAX)?;
         let limits = String::from_utf8(limits)
-            .map_err(|_| SnapshotError::Malformed("limit overrides are not valid UTF-8"))?;
+            .map_err(|_| SnapshotError::Malformed("runtime changes are not valid UTF-8"))?;
         let written_at = UnixMillis(u64::from_le_bytes(written_at));
         let head = SnapshotHeader { written_at, limits };
         Ok(Self { input: bytes, head })

@@ -23,8 +23,8 @@ impl Config {
                 .check_limit_change(self.rule(name)?, &texts, live, mode)
                 .err()?;
             Some(format!(
-                "rule `{name}` has a runtime override ({}) that conflicts with this configuration: \
-                 {problem}. Remove the override first: `weir limits unset {name}`",
+                "rule `{name}` has a runtime change ({}) that conflicts with this configuration: \
+                 {problem}. Remove the runtime change first: `weir limits unset {name}`",
                 texts.join(", ")
             ))
         })

@@ -59,7 +59,7 @@ fn skew_is_a_second_at_most_and_the_roster_a_majority_unless_said_otherwise() {
 
 #[test]
 fn settings_that_bounded_mode_cannot_enforce_are_rejected() {
-    let refused = "window 5/day is too long for bounded mode: a crashed node's tokens are lost until the window \
+    let refused = "window 5/day is too long for bounded mode: a crashed node's allowance is lost until the window \
          ends; use windows of at most one hour, set `bounded.allow_long_windows: true`, or change the \
          rule's `mode`";
     for (text, at) in [

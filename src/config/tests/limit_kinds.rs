@@ -59,7 +59,7 @@ fn contradictions_are_reported_at_their_key() {
         ),
         (
             "rate: 5/second, mode: bounded",
-            "rate: bounded mode allocates tokens per fixed window",
+            "rate: bounded mode divides an allowance per fixed window",
         ),
         (
             "concurrent: 5, mode: bounded",

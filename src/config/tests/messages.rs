@@ -61,7 +61,7 @@ fn each_wrong_value_is_reported_with_its_place_key_and_remedy() {
         (
             "admin: {listen: '0.0.0.0:8001'}",
             "w.yaml:3:17: admin.listen: the admin API listens on non-loopback address `0.0.0.0:8001` \
-             without a token; set `admin.token` (WEIR_ADMIN_TOKEN), or listen on 127.0.0.1",
+             without an admin token; set `admin.token` (WEIR_ADMIN_TOKEN), or listen on 127.0.0.1",
         ),
         (
             "cluster: {gossip: '10.0.0.1:7946'}",

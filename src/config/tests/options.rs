@@ -59,7 +59,7 @@ fn what_a_mode_cannot_promise_is_refused_with_the_reason() {
     let bounded = "sync: {mode: bounded}";
     let sliding = refused(bounded, "algorithm: sliding");
     assert!(
-        sliding[0].contains("rules[0].algorithm: bounded mode allocates tokens per fixed window")
+        sliding[0].contains("rules[0].algorithm: bounded mode divides an allowance per fixed window")
             && sliding[0].ends_with("; set `mode: gossip` on the rule"),
         "{sliding:?}"
     );
@@ -68,7 +68,7 @@ fn what_a_mode_cannot_promise_is_refused_with_the_reason() {
             let own = if mode == bounded { "" } else { ", mode: bounded" };
             let late = refused(mode, &format!("hits: {{{hits}}}{own}"));
             assert!(
-                late[0].contains("rules[0].hits: bounded mode spends tokens before it admits a request"),
+                late[0].contains("rules[0].hits: bounded mode spends allowance before it admits a request"),
                 "{late:?}"
             );
         }
@@ -82,7 +82,7 @@ fn what_a_mode_cannot_promise_is_refused_with_the_reason() {
             .unwrap()
             .mode_conflict(SyncMode::Bounded);
         assert_eq!(
-            objection.is_some_and(|why| why.starts_with("rule `a`: bounded mode allocates tokens")),
+            objection.is_some_and(|why| why.starts_with("rule `a`: bounded mode divides an allowance")),
             is_refused
         );
     }

@@ -107,7 +107,7 @@ fn what_is_wrong_with_the_service_is_reported_with_place_and_remedy() {
         (
             &with_descriptors("{key: a, windows: [1/day], mode: bounded}"),
             "w.yaml:3:20: ratelimit.domains[0].descriptors[0].windows[0]: window 1/day is too long for \
-             bounded mode: a crashed node's tokens are lost until the window ends; use windows of at most \
+             bounded mode: a crashed node's allowance is lost until the window ends; use windows of at most \
              one hour, set `bounded.allow_long_windows: true`, or change the rule's `mode`",
         ),
         (

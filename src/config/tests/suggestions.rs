@@ -104,7 +104,7 @@ fn sizes_ports_and_log_levels_take_their_usual_forms() {
         read("listen: :8000").listen[0].address.to_string(),
         "0.0.0.0:8000"
     );
-    assert!(errors(&with_base("admin: {listen: ':8001'}"))[0].contains("without a token"));
+    assert!(errors(&with_base("admin: {listen: ':8001'}"))[0].contains("without an admin token"));
     assert_eq!(
         read("log: {filter: 'WARNING,weir=warning'}").log.filter,
         "warn,weir=warn"

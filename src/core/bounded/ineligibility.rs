@@ -79,7 +79,7 @@ pub enum NoShareReason {
     #[error("this node is leaving the cluster")]
     Leaving,
     /// A newer incarnation of this node exists.
-    #[error("a newer incarnation of this node exists")]
+    #[error("a newer process has this node's ID")]
     Superseded,
     /// An operator or `forget_after` removed this replica from the roster.
     #[error("this node was removed from the roster; restart it to rejoin")]

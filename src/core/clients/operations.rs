@@ -36,7 +36,7 @@ pub struct Clients<'l> {
 /// The maximum number of runtime limits or operator bans is reached. Nothing changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "too many clients have a runtime limit or ban (the maximum is {OVERRIDES_MAX}): remove some, or use tiers"
+    "too many clients have a client limit or ban (the maximum is {OVERRIDES_MAX}): remove some, or use plans"
 )]
 pub struct TooManyOverrides;
 

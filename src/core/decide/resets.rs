@@ -18,8 +18,8 @@ pub enum ResetError {
     NoRule,
     /// The window is in bounded mode, and its tokens are already allocated.
     #[error(
-        "cannot reset the `{0}` window in bounded mode: its tokens are already allocated to the nodes, \
-         and a reset would grant them twice. Raise the limit for the next windows instead"
+        "cannot reset the `{0}` window in bounded mode: its allowance is already divided among the nodes, \
+         and a reset would grant it twice. Raise the limit for the next windows instead"
     )]
     Bounded(Period),
     /// The maximum number of active resets is reached.

@@ -193,7 +193,7 @@ impl LayerBuilder {
             });
         }
         if !keyed.tiers.is_empty() && self.extractor.tier.is_none() {
-            let reason = "it has tiers (`overrides`); select them with `LayerBuilder::tier`";
+            let reason = "it has plans (`overrides`); select them with `LayerBuilder::tier`";
             return Err(Error::unsupported(name, reason));
         }
         Ok(LayerRule {

@@ -119,7 +119,7 @@ impl ChargeExtractor {
             self.has_logged_unknown_tier.store(true, Relaxed);
             weir_telemetry::log::warn!(
                 ?tier,
-                "no rule of the layer has this tier; applying the rules' own limits"
+                "no rule of the layer has this plan; applying the rules' own limits"
             );
         }
         Some(tier)

@@ -76,7 +76,7 @@ impl<W: Write> Report<W> {
         let behavior = match scenario.mode {
             SyncMode::Local => "each node counts independently",
             SyncMode::Gossip => "the nodes replicate their counters",
-            SyncMode::Bounded => "the limit is split into tokens, which the nodes spend and transfer",
+            SyncMode::Bounded => "the limit is split into allowances, which the nodes spend and transfer",
         };
         let traffic = match scenario.pattern {
             Pattern::Sequential => "one client sends requests sequentially, round-robin across the nodes",
@@ -94,7 +94,7 @@ impl<W: Write> Report<W> {
         self.print_line(format_args!("{admitted} of {sent} requests were admitted."))?;
         if (run.mode, run.pattern) == (SyncMode::Bounded, Pattern::Sequential) {
             self.print_line(format_args!(
-                "Remaining is an upper bound in this mode: a node spends its tokens without notifying its \
+                "Remaining is an upper bound in this mode: a node spends its allowance without notifying its \
                  peers first."
             ))?;
         }

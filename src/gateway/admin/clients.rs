@@ -76,7 +76,7 @@ impl ClientAdmin for NodeParts {
     fn name_warnings(&self) -> Vec<String> {
         let status = self.cluster.status();
         let hides_names = status.sealing_key.is_none() && status.peers.iter().any(|peer| peer.live);
-        let note = "gossip is not encrypted, so the names and tiers of other nodes' clients may be missing: set a gossip key";
+        let note = "gossip is not encrypted, so the names and plans of other nodes' clients may be missing: set a gossip key";
         hides_names.then(|| note.to_owned()).into_iter().collect()
     }
 

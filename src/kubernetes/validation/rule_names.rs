@@ -39,7 +39,7 @@ pub(crate) fn make_unique(
         let has_conflict = !is_reserved && options.conflicting_overrides.contains(&name);
         if has_conflict {
             let message = format!(
-                "the runtime override of rule `{name}` conflicts with the rule and is not applied; remove it with `weir limits unset {name}`"
+                "the runtime change of rule `{name}` conflicts with the rule and is not applied; remove it with `weir limits unset {name}`"
             );
             unenforced.extend(origin_key(rules[indexes[0]].origin()).map(|key| (key, message)));
         }

@@ -66,7 +66,7 @@ impl Monitor {
     pub const METRICS: &'static [Metric<Self>] = &[gauge(
         "problems",
         &["code"],
-        "Problems that this node has detected, by their [code](monitoring.md#problems) in `weir status`",
+        "Findings that this node has detected, by their [code](monitoring.md#problems) in `weir status`",
         |it, to| {
             let mut counts = BTreeMap::new();
             for problem in it.problems() {

@@ -75,7 +75,7 @@ impl WindowLimit {
             _ if mode != SyncMode::Bounded => None,
             LimitKind::Bucket { .. } => Some((
                 "rate",
-                "bounded mode allocates tokens per fixed window and cannot refill a bucket in a partition",
+                "bounded mode divides an allowance per fixed window and cannot refill a bucket in a partition",
             )),
             LimitKind::Concurrency => Some((
                 "concurrent",

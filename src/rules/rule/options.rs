@@ -87,11 +87,11 @@ impl RuleOptions {
         if mode != SyncMode::Bounded {
             None
         } else if self.algorithm == Algorithm::Sliding {
-            let reason = "bounded mode allocates tokens per fixed window and cannot account for usage in the \
+            let reason = "bounded mode divides an allowance per fixed window and cannot account for usage in the \
                  previous window";
             Some(("algorithm", reason))
         } else if self.hits.is_known_later() {
-            let reason = "bounded mode spends tokens before it admits a request, but this cost is known only after \
+            let reason = "bounded mode spends allowance before it admits a request, but this cost is known only after \
                  the response";
             Some(("hits", reason))
         } else {

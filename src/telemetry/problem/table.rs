@@ -278,13 +278,13 @@ impl Problem {
             Self::ClientLimitsNotEnforced { rules } => finding!(
                 Now,
                 "client-limits-not-enforced",
-                "per-client limits of rule {rules} have no effect on {nodes}: the rule is in bounded mode, or no longer has a limit of that period",
+                "client limits of rule {rules} have no effect on {nodes}: the rule is in bounded mode, or no longer has a limit of that period",
                 "list them with `weir limits clients`, and set them again or remove them",
             ),
             Self::PeersIgnoreClients { peers } => finding!(
                 Now,
                 "peers-ignore-clients",
-                "the version of {peers} ignores per-client limits, operator bans and usage reports",
+                "the version of {peers} ignores client limits, operator bans and usage reports",
                 "finish the upgrade",
             ),
             Self::ConcurrencyNotEnforced { rules } => finding!(
@@ -503,7 +503,7 @@ fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_s
             "this finding clears after 10 minutes".to_owned(),
         ),
         true => (
-            "using only its own share of the tokens",
+            "using only its own allowance",
             format!("run `weir roster forget {node}`"),
         ),
     };

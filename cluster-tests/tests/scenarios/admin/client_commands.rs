@@ -327,10 +327,7 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
     for (command, problem) in [
         (&["limits", "reset", "plan", "nobody"][..], "nothing changed"),
         (&["limits", "unset", "plan"], "nothing changed"),
-        (
-            &["limits", "unset", "plan", "--client", "eve"],
-            "no runtime limit",
-        ),
+        (&["limits", "unset", "plan", "--client", "eve"], "no client limit"),
         (
             &["limits", "unban", "plan", "ann"],
             "has no `ban` for this client",

@@ -146,7 +146,7 @@ async fn concurrent_wrong_passwords_are_checked_exactly_up_to_the_limit() {
 #[tokio::test]
 async fn a_live_switch_to_bounded_mode_is_refused_with_the_reason() {
     for (keys, reason) in [
-        ("rate: 5/second", "allocates tokens per fixed window"),
+        ("rate: 5/second", "divides an allowance per fixed window"),
         ("concurrent: 5", "cannot tell a crash from a partition"),
     ] {
         let cluster = start(keys, "").await;

@@ -45,7 +45,7 @@ spec:
                         description: 'Size of the token bucket: at most the tokens of 31 days. Values: 1 to 2,000,000,000 or dollars, such as `$0.05`, with `usage: cost`.'
                         x-kubernetes-preserve-unknown-fields: true
                       by:
-                        description: 'Rate limit key; `all` uses one shared counter.'
+                        description: 'Counter key; `all` uses one shared counter.'
                         type: string
                       concurrent:
                         description: 'Requests, streams and WebSockets in flight per key. Not in bounded mode.'
@@ -82,19 +82,19 @@ spec:
                         description: 'Restrict to these clients. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`.'
                         x-kubernetes-preserve-unknown-fields: true
                       headers:
-                        description: 'Rate limit header style override.'
+                        description: 'Per-rule rate limit header style.'
                         enum: [kong, ietf, both, none]
                         type: string
                       hits:
                         description: 'Request cost, at most the smallest limit. Values: 1 to 1,000,000,000 or section.'
                         x-kubernetes-preserve-unknown-fields: true
                       ipv4Prefix:
-                        description: 'IPv4 prefix length override.'
+                        description: 'Per-rule IPv4 prefix length.'
                         maximum: 32
                         minimum: 1
                         type: integer
                       ipv6Prefix:
-                        description: 'IPv6 prefix length override.'
+                        description: 'Per-rule IPv6 prefix length.'
                         maximum: 128
                         minimum: 1
                         type: integer
@@ -103,7 +103,7 @@ spec:
                         enum: [ip, skip, deny]
                         type: string
                       mode:
-                        description: 'Sync mode override.'
+                        description: 'Per-rule sync mode.'
                         enum: [local, gossip, bounded]
                         type: string
                       name:
@@ -115,11 +115,11 @@ spec:
                         description: 'Rule group: only its first matching rule applies.'
                         type: string
                       overflow:
-                        description: 'Per-rule override.'
+                        description: 'Replaces `limits.overflow`.'
                         enum: [deny, allow]
                         type: string
                       overrides:
-                        description: 'Tiers. The first match replaces the rule''s limits.'
+                        description: 'Plans. The first match replaces the rule''s limits.'
                         items:
                           properties:
                             ban:
@@ -139,14 +139,14 @@ spec:
                               minimum: 1
                               type: integer
                             counters:
-                              description: '`shared` counts in the rule''s windows of the same period, so a change of tier keeps the usage. Not in bounded mode.'
+                              description: '`shared` counts in the rule''s windows of the same period, so a change of plan keeps the usage. Not in bounded mode.'
                               enum: [separate, shared]
                               type: string
                             for:
                               description: 'Matching clients. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`.'
                               x-kubernetes-preserve-unknown-fields: true
                             name:
-                              description: 'Unique within the rule. The tier is named `RULE/NAME`.'
+                              description: 'Unique within the rule. The plan is named `RULE/NAME`.'
                               type: string
                             queue:
                               description: 'Replaces the rule''s queue.'
@@ -180,13 +180,13 @@ spec:
                         description: 'Refill rate of a token bucket. Not in bounded mode.'
                         type: string
                       report:
-                        description: 'Keep usage reports: for the periods of the rule''s and its tiers'' windows, or for this period. Values: `true`, `false` or a period, such as `month`.'
+                        description: 'Keep usage reports: for the periods of the rule''s and its plans'' windows, or for this period. Values: `true`, `false` or a period, such as `month`.'
                         x-kubernetes-preserve-unknown-fields: true
                       shadow:
                         description: 'Shadow mode (dry run): count without denying.'
                         type: boolean
                       whenWithoutShare:
-                        description: 'Per-rule override.'
+                        description: 'Replaces `bounded.when_without_share`.'
                         enum: [deny, gossip, local]
                         type: string
                       windows:

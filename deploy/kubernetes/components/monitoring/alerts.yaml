@@ -54,7 +54,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} is down"
-            description: "In bounded mode, its unused tokens are unavailable until it returns."
+            description: "In bounded mode, its unused allowance is unavailable until it returns."
             runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirnodedown
 
         # Undiscovered targets have no `up` series, so no other alert would fire.
@@ -217,7 +217,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} denies requests because it has no share of a bounded limit"
-            description: "It depends on tokens from peers and receives too few. `weir roster` shows the cause. Remove a permanently lost node with `weir roster forget`."
+            description: "It depends on allowance from peers and receives too little. `weir roster` shows the cause. Remove a permanently lost node with `weir roster forget`."
             runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirwithoutshare
 
         - alert: WeirMemberMissing
@@ -276,6 +276,6 @@ spec:
           for: 1d
           labels: {severity: warning}
           annotations:
-            summary: "The sync mode of {{ $labels.namespace }}/{{ $labels.service }} has been overridden for a day"
-            description: "The mode was set with `weir mode`. Revert it or add it to the configuration, because the override is lost when all nodes restart."
+            summary: "The sync mode of {{ $labels.namespace }}/{{ $labels.service }} has differed from the configuration for a day"
+            description: "The mode was set with `weir mode`. Revert it or add it to the configuration, because the runtime change is lost when all nodes restart."
             runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirmodeforgotten

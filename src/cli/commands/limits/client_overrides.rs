@@ -41,7 +41,7 @@ pub(super) async fn change(
     if let Some(previous) = previous.filter(|it| !it.windows.is_empty() && current.until.is_some()) {
         let limits = units.format_limits(&previous.rule, &previous.windows);
         print_err(format_args!(
-            "note: the previous override ({limits}) will not be restored when this one expires"
+            "note: the previous client limit ({limits}) will not be restored when this one expires"
         ));
     }
     require_confirmation(&change)
@@ -63,7 +63,7 @@ pub(super) async fn unset(
     let change = send(node, Method::DELETE, &path, None).await?;
     let (rule, name) = (&change.current.rule, display_name(&change.current));
     show(args, &change, || {
-        format!("{rule}: {name} has the limits of its tier again\n")
+        format!("{rule}: {name} has the limits of its plan again\n")
     })?;
     require_confirmation(&change)
 }
@@ -81,7 +81,7 @@ pub(super) async fn list(
     let view = view.ok_or_else(|| unsupported(FEATURE_NAME))?;
     show(args, &view, || {
         if view.overrides.is_empty() {
-            return "no client has runtime limits\n".to_owned();
+            return "no client limits are set\n".to_owned();
         }
         let mut table = table(["CLIENT", "RULE", "LIMITS", "SINCE", "UNTIL"]);
         for it in &view.overrides {

@@ -76,7 +76,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             change(&mut node, args, units, method, &rule, Some(request)).await?;
             if let Some(previous) = previous.filter(|previous| previous.change.is_some()) {
                 print_err(format_args!(
-                    "the previous override ({}) will not be restored when this one expires",
+                    "the previous runtime change ({}) will not be restored when this one expires",
                     units.format_limits(&rule, &previous.windows)
                 ));
             }
@@ -91,7 +91,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             if let Some(current) = current.filter(|it| it.change.is_none() && it.unaware.is_empty()) {
                 let windows = units.format_limits(&rule, &current.windows);
                 anyhow::bail!(
-                    "{rule}: nothing changed, because the rule has no override: {windows} as configured"
+                    "{rule}: nothing changed, because the rule has no runtime change: {windows} as configured"
                 );
             }
             change(&mut node, args, units, Method::DELETE, &rule, None).await

@@ -76,7 +76,7 @@ pub(super) fn format_client(view: &ClientReport, units: &RuleUnits) -> String {
     }
     let overrides = view.overrides.iter().map(|it| {
         format!(
-            "Rule \"{}\" has a runtime limit for it: {}{}.",
+            "Rule \"{}\" has a client limit for it: {}{}.",
             it.rule,
             units.format_limits(&it.rule, &it.windows),
             client_overrides::expiry_suffix(it)

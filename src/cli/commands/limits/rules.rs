@@ -52,7 +52,7 @@ pub(super) async fn change(
 pub(super) fn format_change(view: &RuleView, units: &RuleUnits) -> String {
     let name = &view.name;
     if view.windows.is_empty() {
-        return format!("{name}: override removed; this node's configuration has no such rule\n");
+        return format!("{name}: runtime change removed; this node's configuration has no such rule\n");
     }
     let windows = units.format_limits(&view.name, &view.windows);
     let origin = match (view.source, &view.until) {
@@ -105,7 +105,7 @@ fn format_source(rule: &RuleView, units: &RuleUnits) -> String {
     parts.push(match &rule.change {
         None => "configuration".to_owned(),
         Some(change) => format!(
-            "override set on {} at {}; configured: {}",
+            "changed on {} at {}; configured: {}",
             change.by_node,
             rule.since.as_deref().unwrap_or("?"),
             units.format_limits(&rule.name, &change.configured)
@@ -204,7 +204,7 @@ mod tests {
             [
                 "RULE BY LIMITS MODE SOURCE",
                 "per-client ip, route api 10/minute, 50/hour gossip configuration",
-                "per-client ip, route api 10/minute, 50/hour gossip override set on a at 2026-01-05T12:00:00Z; \
+                "per-client ip, route api 10/minute, 50/hour gossip changed on a at 2026-01-05T12:00:00Z; \
                  configured: 5/minute; for windows that start after T; not yet acknowledged by b",
             ]
         );

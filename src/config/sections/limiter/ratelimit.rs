@@ -114,7 +114,7 @@ static DESCRIPTOR: Settings = section(
         key("windows", List(&Text(&WINDOW_LIMIT))).doc("Limits for descriptors ending with this entry."),
         key("rate_limit", Object(&RATE_LIMIT)).doc("Single-window alternative to `windows`."),
         key("mode", Enum(SYNC_MODES))
-            .doc("Sync mode override.")
+            .doc("Per-descriptor sync mode.")
             .default_doc("`sync.mode`"),
         key("name", Text(&DESCRIPTOR_TEXT)).doc("Limit name returned to callers."),
         SHADOW_MODE.key,

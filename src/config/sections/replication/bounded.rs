@@ -28,7 +28,7 @@ impl BoundedConfig {
 static CLOCK_SKEW: Setting<Duration> = key("skew", Between("1ms", "1h"))
     .doc(
         "Maximum clock skew that the guarantee assumes; at most `sync.max_clock_skew`. A starting node \
-         waits this long for its first tokens.",
+         waits this long for its first allowance.",
     )
     .default_doc("`1s`, capped at `sync.max_clock_skew`")
     .to_json(|config| text(config.bounded.skew).into())
@@ -39,8 +39,8 @@ const DEFAULT_SKEW: Duration = Duration::from_secs(1);
 
 static TOKEN_WAIT: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Between("0s", "10s")]))
     .doc(
-        "Maximum wait for tokens from peers; `0s` disables waiting. `auto` is 20 ms plus four round trips to the \
-         slowest peer, at most 2 s. Ends early if no node has tokens. The queue holds 256 requests per counter, \
+        "Maximum wait for allowance from peers; `0s` disables waiting. `auto` is 20 ms plus four round trips to the \
+         slowest peer, at most 2 s. Ends early if no node has any. The queue holds 256 requests per counter, \
          4,096 in total; more are denied.",
     )
     .default("auto")
@@ -79,7 +79,7 @@ static FORGET_MEMBER_AFTER: Setting<Option<Duration>> = key(
 static STRICT_START: Setting<bool> = key("strict_start", Boolean)
     .doc(
         "With `min_roster: 1`, make the first node wait for the next window. Otherwise it may reuse \
-         tokens spent before a crash.",
+         allowance spent before a crash.",
     )
     .default("false")
     .to_json(|config| json!(config.bounded.strict_start))
@@ -87,7 +87,7 @@ static STRICT_START: Setting<bool> = key("strict_start", Boolean)
 
 static NO_SHARE_POLICY: Setting<NoSharePolicy> = key("when_without_share", Enum(NO_SHARE_POLICIES))
     .doc(
-        "Behavior when the node has no share of a window and gets no tokens from peers. `gossip` and \
+        "Behavior when the node has no share of a window and gets no allowance from peers. `gossip` and \
          `local` fail open, suspending the guarantee.",
     )
     .default("deny")
@@ -95,7 +95,7 @@ static NO_SHARE_POLICY: Setting<NoSharePolicy> = key("when_without_share", Enum(
     .parse_with(parse_no_share_policy);
 
 static ALLOW_LONG_WINDOWS: Setting<bool> = key("allow_long_windows", Boolean)
-    .doc("Allow windows over one hour. A crashed node's tokens are lost until the window ends.")
+    .doc("Allow windows over one hour. A crashed node's allowance is lost until the window ends.")
     .default("false")
     .to_json(|config| json!(config.bounded.allow_long_windows))
     .typed();

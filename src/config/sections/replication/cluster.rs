@@ -79,10 +79,10 @@ static DNS: Setting<String> = key("dns", List(&Text(&DISCOVERY_NAME)))
     .parse_with(discovery_name);
 
 static KEY_FILE: Setting<PathBuf> = key("key_file", Text(&FILE_PATH))
-    .doc("Gossip encryption keys from `weir keygen`. Without keys, gossip is unencrypted.")
+    .doc("Gossip keys from `weir keygen`. Without keys, gossip is unencrypted.")
     .flag("--gossip-key-file", "FILE")
     .help(
-        "File with gossip encryption keys from `weir keygen`; alternatively, put the keys in \
+        "File with gossip keys from `weir keygen`; alternatively, put the keys in \
          WEIR_GOSSIP_KEY [default: none, gossip is unencrypted]",
     )
     .to_json(|config| json!(config.cluster.key_file))

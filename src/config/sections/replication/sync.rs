@@ -49,7 +49,7 @@ static URGENT_FRACTION: Setting<u32> = key("alpha", Fraction(1, 999))
     // `SendThresholds` explains this default.
     .default("0.2")
     .flag("--alpha", "SHARE")
-    .help("Fraction of the remaining limit, per replica, at which an update is urgent; 0.001 to 0.999")
+    .help("Fraction of the remaining limit, per node, at which an update is urgent; 0.001 to 0.999")
     .to_json(|config| fraction(config.sync.significance.alpha_permille).into())
     .typed();
 
@@ -61,7 +61,7 @@ static SUPPRESSED_FRACTION: Setting<u32> = key("epsilon", Fraction(0, 500))
     // `SendThresholds` explains this default.
     .default("0.01")
     .flag("--epsilon", "SHARE")
-    .help("Fraction of the limit, per replica, below which counts far from the limit are not sent; 0 to 0.5")
+    .help("Fraction of the limit, per node, below which counts far from the limit are not sent; 0 to 0.5")
     .to_json(|config| fraction(config.sync.significance.epsilon_permille).into())
     .typed();
 
@@ -73,7 +73,7 @@ static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
     // Assumes no nodes beyond the visible ones.
     .default("1")
     .flag("--min-replicas", "N")
-    .help("Minimum number of replicas assumed when deciding how early to send updates")
+    .help("Minimum number of nodes assumed when deciding how early to send updates")
     .to_json(|config| json!(config.sync.min_replicas))
     .typed();
 
@@ -95,7 +95,7 @@ static FRAME_VERSION: Setting<u8> = key(
 )
 .doc(
     "Highest gossip frame version to announce and send. Nodes negotiate the version, so pin it only to \
-     prepare for a rollback. Token transfers in bounded mode need 3; burst protection needs 5.",
+     prepare for a rollback. Allowance transfers in bounded mode need 3; burst protection needs 5.",
 )
 .default("5")
 .flag("--frame-version", "VERSION")

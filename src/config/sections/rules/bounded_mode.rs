@@ -9,7 +9,7 @@ use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::Spanned;
 
-/// The longest window that bounded mode allows by default. A crashed node's tokens are lost until the window ends.
+/// The longest window that bounded mode allows by default. A crashed node's allowance is lost until the window ends.
 pub const LONG_WINDOW: Duration = Duration::from_secs(3600);
 
 /// Reports the windows that are too long for bounded mode, if that is the rule's effective `mode`.
@@ -33,7 +33,7 @@ const LONG_WINDOW_REMEDY: &str =
 
 fn long_window_message(window: WindowLimit) -> String {
     format!(
-        "window {window} is too long for bounded mode: a crashed node's tokens are lost until the window \
+        "window {window} is too long for bounded mode: a crashed node's allowance is lost until the window \
          ends"
     )
 }
@@ -78,4 +78,4 @@ impl Config {
 
 /// The error message for `counters: shared` in bounded mode.
 pub(crate) const SHARED_COUNTERS_ERROR: &str =
-    "bounded mode allocates tokens by one limit per counter, so tiers cannot share counters";
+    "bounded mode divides one limit per counter into allowances, so plans cannot share counters";

@@ -32,7 +32,7 @@ impl TierConfig {
             found.value.is_window() && rule.counted_windows().any(|it| it.period == found.value.period)
         };
         if self.shares_counters && !self.windows.iter().any(is_common) {
-            let problem = "the tier has no window of the same period as its rule";
+            let problem = "the plan has no window of the same period as its rule";
             let at = self.locations.locate("counters");
             report.error(&at, problem, "use the rule's periods, or remove this key");
         }

@@ -16,12 +16,12 @@ use crate::sections::replication::bounded::NO_SHARE_POLICIES;
 use crate::sections::replication::sync::SYNC_MODES;
 
 pub(crate) static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
-    .doc("IPv4 prefix length override.")
+    .doc("Per-rule IPv4 prefix length.")
     .default_doc("as in `limits`")
     .typed();
 
 pub(crate) static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
-    .doc("IPv6 prefix length override.")
+    .doc("Per-rule IPv6 prefix length.")
     .default_doc("as in `limits`")
     .typed();
 
@@ -97,7 +97,7 @@ pub(crate) static RULE: Settings = section(
                 Text(&COUNT_BY),
             ]),
         )
-        .doc("[Rate limit key](limits.md#choose-the-rate-limit-key); `all` uses one shared counter.")
+        .doc("[Counter key](limits.md#choose-the-rate-limit-key); `all` uses one shared counter.")
         .default("ip"),
         key("missing", Enum(&["ip", "skip", "deny"]))
             .doc(
@@ -130,22 +130,22 @@ pub(crate) static RULE: Settings = section(
             .default("1"),
         SHADOW_MODE.key,
         key("report", AnyOf(&[Boolean, Text(&PERIOD)]))
-            .doc("Keep [usage reports](customers.md#usage-reports): for the periods of the rule's and its tiers' windows, or for this period.")
+            .doc("Keep [usage reports](customers.md#usage-reports): for the periods of the rule's and its plans' windows, or for this period.")
             .default("false"),
         key("denied", Object(&DENIED))
             .doc("[Custom 429 response](limits.md#customize-the-429-response).")
             .mark_client_visible(),
         key("headers", Enum(&["kong", "ietf", "both", "none"]))
-            .doc("Rate limit header style override.")
+            .doc("Per-rule rate limit header style.")
             .default_doc("`limits.headers`"),
         key("mode", Enum(SYNC_MODES))
-            .doc("Sync mode override.")
+            .doc("Per-rule sync mode.")
             .default_doc("`sync.mode`"),
         key("when_without_share", Enum(NO_SHARE_POLICIES))
-            .doc("Per-rule override.")
+            .doc("Replaces `bounded.when_without_share`.")
             .default_doc("`bounded.when_without_share`"),
         key("overflow", Enum(&["deny", "allow"]))
-            .doc("Per-rule override.")
+            .doc("Replaces `limits.overflow`.")
             .default_doc("`limits.overflow`"),
         key("route", List(&Text(&NAME_REF)))
             .doc("Restrict to these routes, which share counters.")
@@ -162,7 +162,7 @@ pub(crate) static RULE: Settings = section(
             .doc("Clients rejected with 403 where the rule applies."),
         key("one_of", Text(&NAME_REF)).doc("Rule group: only its first matching rule applies."),
         key("overrides", ObjectList(&OVERRIDE))
-            .doc("[Tiers](customers.md#plans). The first match replaces the rule's limits."),
+            .doc("[Plans](customers.md#plans). The first match replaces the rule's limits."),
     ],
 );
 
@@ -241,7 +241,7 @@ static OVERRIDE: Settings = section(
     "override",
     &[
         key("name", Text(&NAME))
-            .doc("Unique within the rule. The tier is named `RULE/NAME`.")
+            .doc("Unique within the rule. The plan is named `RULE/NAME`.")
             .required(),
         key("for", List(&Text(&SELECTOR)))
             .doc("Matching clients.")
@@ -253,7 +253,7 @@ static OVERRIDE: Settings = section(
         BURST,
         CONCURRENT,
         key("counters", Enum(&["separate", "shared"]))
-            .doc("`shared` counts in the rule's windows of the same period, so a change of tier keeps the usage. Not in bounded mode.")
+            .doc("`shared` counts in the rule's windows of the same period, so a change of plan keeps the usage. Not in bounded mode.")
             .default("separate"),
         key("queue", Object(&QUEUE)).doc("Replaces the rule's queue."),
         key("ban", Object(&BAN)).doc("Replaces the rule's ban."),

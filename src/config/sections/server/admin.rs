@@ -23,10 +23,10 @@ static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .parse_with(socket_addr);
 
 static TOKEN: Setting<String> = key("token", Text(&SECRET))
-    .doc("Bearer token for `/v1/`. Prefer the variable: other users can read process arguments.")
+    .doc("Admin token for `/v1/`. Prefer the variable: other users can read process arguments.")
     .flag("--admin-token", "TOKEN")
     .help(
-        "Bearer token for the admin API. Prefer the environment variable: other users can read process \
+        "Admin token, which the admin API requires as a bearer token. Prefer the environment variable: other users can read process \
          arguments",
     )
     .to_json(|config| json!(config.admin.token))
@@ -48,7 +48,8 @@ pub(crate) fn read(
         && !section.has("token")
     {
         let exposed = &address.value;
-        let problem = format!("the admin API listens on non-loopback address `{exposed}` without a token");
+        let problem =
+            format!("the admin API listens on non-loopback address `{exposed}` without an admin token");
         let remedy = "set `admin.token` (WEIR_ADMIN_TOKEN), or listen on 127.0.0.1";
         report.error(&address.at, problem, remedy);
     }

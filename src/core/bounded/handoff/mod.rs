@@ -56,7 +56,7 @@ pub struct HandoffEntry {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum HandoffError {
     /// The record has no handoff for this replica.
-    #[error("no handoff names this node as its successor")]
+    #[error("no handoff names this node as its recipient")]
     NoWill,
     /// Rows in which the departing replica may have consumed tokens have not all been received.
     #[error("counters of {replica} are replicated only up to version {held} of {needed}")]
@@ -72,7 +72,7 @@ pub enum HandoffError {
     #[error("this node has already published its own handoff")]
     Bequeathed,
     /// The successor may still accept the handoff, or has done so.
-    #[error("the successor may still complete the handoff")]
+    #[error("the recipient may still complete the handoff")]
     Pending,
     /// The handoff is inconsistent, or exceeds the maximum size.
     #[error("malformed handoff record")]

@@ -52,7 +52,7 @@ impl LimitChanges {
     pub fn from_text(text: &str) -> Result<Self, String> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(format!(
-                "limit overrides of {} bytes exceed the maximum size",
+                "runtime changes of {} bytes exceed the maximum size",
                 text.len()
             ));
         }

@@ -55,13 +55,13 @@ pub struct LimitChanges(BTreeMap<String, LimitChange>);
 pub enum ChangeError {
     /// The maximum number of overridden rules is reached.
     #[error(
-        "the maximum of {CHANGES_MAX} rule overrides is reached: remove one with `weir limits unset`, and \
+        "the maximum of {CHANGES_MAX} runtime changes is reached: remove one with `weir limits unset`, and \
          move permanent limits to the configuration"
     )]
     TooMany,
     /// The rule name is too long to be published with the change.
     #[error(
-        "cannot override a rule whose name is longer than {NAME_BYTES_MAX} bytes; change it in the \
+        "a runtime change needs a rule name of at most {NAME_BYTES_MAX} bytes; change the rule in the \
          configuration instead"
     )]
     LongName,

@@ -98,7 +98,7 @@ pub struct ProxySnapshot {
     pub denials: Vec<DenialStats>,
     /// Requests that began to wait for tokens. Those not counted in [`ProxySnapshot::waits`] are still waiting.
     pub waits_started: u64,
-    /// Requests that could not wait for tokens because too many were already waiting.
+    /// Requests that could not wait for allowance because too many were already waiting.
     pub turned_away: u64,
     /// Finished waits for tokens by outcome, in the order of [`WaitOutcome::ALL`].
     pub waits: [u64; WaitOutcome::ALL.len()],

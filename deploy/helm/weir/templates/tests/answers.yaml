@@ -1,4 +1,4 @@
-# `helm test` passes if `weir status` reports no problems.
+# `helm test` passes if `weir status` has no urgent findings.
 apiVersion: v1
 kind: Pod
 metadata:
