@@ -166,7 +166,13 @@ fn body_bytes_max(plugin: &Plugin<'_>) -> Option<Item> {
     let unit = match config.text("size_unit").unwrap_or("megabytes") {
         "bytes" => 1,
         "kilobytes" => 1 << 10,
-        _ => 1 << 20,
+        "megabytes" => 1 << 20,
+        other => {
+            let problem = format!("unknown size unit `{}`", sanitize_for_message(other));
+            let instead = "`megabytes` is used; the other units are `kilobytes` and `bytes`";
+            config.warn("size_unit", problem, instead);
+            1 << 20
+        }
     };
     if config.flag("require_content_length", false) {
         let instead = "bodies of unknown length are accepted up to the size limit";

@@ -279,3 +279,39 @@ fn https_only_routes_of_kong_share_one_warning() {
         "{found:#?}"
     );
 }
+
+#[test]
+fn an_unknown_size_unit_or_algorithm_is_reported_and_the_file_still_loads() {
+    let findings = |unit: &str, algorithm: &str| {
+        let rest = format!(
+            "plugins: [{{name: request-size-limiting, config: {{size_unit: {unit}}}}}]\n\
+             upstreams: [{{name: u, algorithm: {algorithm}, targets: [{{target: 'a:1'}}]}}]"
+        );
+        converted(&file("host: u, routes: [{name: a, paths: [/a]}]", &rest))
+            .1
+            .join("\n")
+    };
+    assert_eq!(findings("megabytes", "round-robin"), "");
+    assert_eq!(findings("bytes", "consistent-hashing"), "");
+    let found = findings("kb", "fastest");
+    for expected in [
+        "size_unit: unknown size unit `kb`; `megabytes` is used",
+        "algorithm: unsupported algorithm `fastest`; round robin is used",
+    ] {
+        assert!(found.contains(expected), "{expected}\n{found}");
+    }
+}
+
+#[test]
+fn the_largest_weights_keep_their_proportion() {
+    let rest = format!(
+        "upstreams: [{{name: u, targets: [{{target: 'a:1', weight: {}}}, {{target: 'b:1', weight: {}}}]}}]",
+        u64::MAX,
+        u64::MAX / 2
+    );
+    let (config, _) = converted(&file("host: u, routes: [{name: a, paths: [/a]}]", &rest));
+    let json = config.to_unredacted_json();
+    let targets = &json["upstreams"][0]["targets"];
+    assert_eq!(targets[0]["weight"], 100, "{targets}");
+    assert_eq!(targets[1]["weight"], 50, "{targets}");
+}

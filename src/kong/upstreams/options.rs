@@ -95,7 +95,15 @@ pub(super) fn put_balance(record: &Record<'_>, item: &mut Item) {
             record.warn("algorithm", problem, "`least_request` is used");
             return item.set("balance", "least_request");
         }
-        _ => {}
+        "round-robin" | "consistent-hashing" => {}
+        other => {
+            let problem = format!("unsupported algorithm `{}`", sanitize_for_message(other));
+            record.warn(
+                "algorithm",
+                problem,
+                "round robin is used, unless `hash_on` is set",
+            );
+        }
     }
     let mut keys = Vec::new();
     for (key, named) in [

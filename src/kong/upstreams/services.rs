@@ -258,7 +258,8 @@ fn scale_weights(mut targets: Vec<(String, u64)>) -> Vec<(String, u64)> {
     let largest = targets.iter().map(|(_, weight)| *weight).max().unwrap_or(0);
     if largest > WEIGHT_MAX {
         for (_, weight) in &mut targets {
-            *weight = (*weight * WEIGHT_MAX).div_ceil(largest);
+            let scaled = (u128::from(*weight) * u128::from(WEIGHT_MAX)).div_ceil(u128::from(largest));
+            *weight = u64::try_from(scaled).unwrap_or(WEIGHT_MAX);
         }
     }
     targets
