@@ -10,7 +10,7 @@ use weir_config::{ConfigError, ConfigErrors, Origin};
 /// Reads a UTF-8 or UTF-16 file, and returns its name for error messages and its text.
 ///
 /// # Errors
-/// The file cannot be read or decoded. A larger file is truncated just above `bytes_max`, so that its parser rejects it.
+/// The file cannot be read or decoded, or is larger than `bytes_max`.
 pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     let name = path.display().to_string();
     let bytes = read(&name, File::open(path), bytes_max)?;
@@ -40,10 +40,14 @@ fn decode_lenient(bytes: &[u8]) -> String {
     decode(bytes).unwrap_or_else(|| WINDOWS_1252.decode_without_bom_handling(bytes).0.into_owned())
 }
 
-/// Reads up to `bytes_max` + 1 bytes. The extra byte distinguishes an oversized file from one that just fits.
+/// Reads a file of at most `bytes_max` bytes. The size is checked before decoding, which can shorten the text.
 fn read(name: &str, source: io::Result<impl io::Read>, bytes_max: usize) -> Result<Vec<u8>, ConfigErrors> {
     let mut bytes = Vec::new();
     match source.and_then(|source| source.take(bytes_max as u64 + 1).read_to_end(&mut bytes)) {
+        Ok(length) if length > bytes_max => {
+            let problem = format!("the file is larger than {bytes_max} bytes");
+            Err(error(name, problem, "shorten or split it"))
+        }
         Ok(_) => Ok(bytes),
         Err(cause) if cause.kind() == io::ErrorKind::NotFound => Err(error(name, "file not found", "")),
         Err(cause) => Err(error(name, format!("failed to read the file: {cause}"), "")),
@@ -83,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_the_same_in_every_encoding_that_editors_save() {
+    fn every_encoding_that_editors_save_has_the_same_text_and_size_limit() {
         let text = "a: caf\u{e9}\r\n";
         let utf16 =
             |to_bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(to_bytes).collect::<Vec<u8>>();
@@ -101,6 +105,17 @@ mod tests {
             assert_eq!(read_text_lenient(file.path(), 99).unwrap().1, text, "{bytes:?}");
             let own = read_text(file.path(), 99);
             assert_eq!(own.is_ok(), is_plain, "{bytes:?}");
+
+            assert_eq!(read_text(file.path(), bytes.len()).is_ok(), is_plain, "{bytes:?}");
+            for bytes_max in 0..bytes.len() {
+                for result in [
+                    read_text(file.path(), bytes_max),
+                    read_text_lenient(file.path(), bytes_max),
+                ] {
+                    let message = result.unwrap_err().to_string();
+                    assert!(message.contains("is larger than"), "{bytes:?}: {message}");
+                }
+            }
         }
     }
 }
