@@ -37,7 +37,7 @@ impl ClientStreams {
         self.last_id = stream;
         if !ends {
             if self.open_ids.len() >= TRACKED_STREAMS_MAX {
-                self.last_untracked_id = self.open_ids.remove(0);
+                self.last_untracked_id = self.last_untracked_id.max(self.open_ids.remove(0));
             }
             self.open_ids.push(stream);
         }
@@ -102,5 +102,16 @@ mod tests {
         assert_eq!(streams.on_data(1, true), Ok(()));
         assert_eq!(streams.on_data(19_999, true), Ok(()));
         assert_eq!(streams.on_data(19_999, true), Err(ClosedStream));
+    }
+
+    #[test]
+    fn a_skipped_stream_stays_untracked_when_an_older_one_is_evicted() {
+        let mut streams = ClientStreams::default();
+        assert_eq!(streams.on_headers(1, false), Ok(()));
+        for stream in (5..).step_by(2).take(TRACKED_STREAMS_MAX) {
+            assert_eq!(streams.on_headers(stream, false), Ok(()));
+        }
+        assert_eq!(streams.open_ids[0], 5);
+        assert_eq!(streams.on_headers(3, true), Ok(()));
     }
 }
