@@ -68,7 +68,7 @@ pub enum Fault {
     Flood {
         /// The kind of forged rows.
         flood: Flood,
-        /// The number of frames to send.
+        /// The number of frames to send after the first.
         frames: u32,
     },
 }

@@ -72,6 +72,7 @@ pub(crate) enum Event {
         node: usize,
         flood: Flood,
         serial: u64,
+        /// The number of frames that follow this one.
         frames_left: u32,
     },
 }
