@@ -27,11 +27,12 @@ fn local_nodes_admit_the_limit_each_and_bounded_ones_admit_it_once() {
     let directory = tempfile::tempdir().expect("the temporary directory is writable");
     let page = directory.path().join("page.html");
     let page = page.to_str().expect("a printable path");
+    // The traffic ends a second before the window, so that a late request is not decided in the next one.
     let runs = compare(&[
         "--nodes",
         "3",
         "--limit",
-        "30/2s",
+        "30/3s",
         "--rate",
         "100",
         "--duration",
@@ -45,9 +46,8 @@ fn local_nodes_admit_the_limit_each_and_bounded_ones_admit_it_once() {
         .collect();
     assert_eq!(modes, ["local", "gossip", "bounded"]);
     for run in &runs {
-        assert_eq!((number(run, "limit"), number(run, "window_s")), (30.0, 2.0));
-        // What a busy machine sends too late is in no window.
-        assert!((120.0..=200.0).contains(&number(run, "offered")), "{run}");
+        assert_eq!((number(run, "limit"), number(run, "window_s")), (30.0, 3.0));
+        assert_eq!(number(run, "offered"), 200.0, "{run}");
         // The command itself fails unless clients and upstream agree; nothing falls outside of the window.
         assert_eq!(number(run, "admitted"), number(run, "upstream_received"));
         let added = &run["latency_ms"];
