@@ -22,9 +22,11 @@ pub async fn wait_until<T>(
 ) -> T {
     let end = Instant::now() + deadline;
     loop {
+        // A failure from before the deadline may arrive after it, if another task blocks the thread.
+        let is_last = Instant::now() >= end;
         match probe().await {
             Ok(found) => return found,
-            Err(why) if Instant::now() >= end => panic!("{description}: not within {deadline:?}: {why}"),
+            Err(why) if is_last => panic!("{description}: not within {deadline:?}: {why}"),
             Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
@@ -66,5 +68,19 @@ mod tests {
             std::future::pending::<()>().await;
         };
         while_progressing("steps", POLL_INTERVAL, &steps, work).await;
+    }
+
+    #[tokio::test]
+    async fn a_failure_from_before_the_deadline_is_not_the_last_result() {
+        let deadline = Duration::from_millis(500);
+        let mut is_first = true;
+        wait_until("the second probe", deadline, async || {
+            if std::mem::take(&mut is_first) {
+                tokio::time::sleep(deadline).await;
+                return Err("outdated".to_owned());
+            }
+            Ok(())
+        })
+        .await;
     }
 }
