@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use weir_core::decide::headers::HeaderSink as _;
 
 use super::forwarded::{ClientPeer, set_forwarding_headers};
-use super::writer::{HeaderLines, is_hop_by_hop};
+use super::writer::HeaderLines;
 
 /// Identifies one request across all hops and logs.
 pub(crate) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -57,6 +57,20 @@ pub(crate) fn has_header(headers: &HeaderMap, name: &HeaderName) -> bool {
     } else {
         headers.contains_key(name)
     }
+}
+
+/// Returns whether `name` is hop-by-hop even if `Connection` does not list it (RFC 9110 §7.6.1).
+pub(crate) fn is_hop_by_hop(name: &[u8]) -> bool {
+    matches!(
+        name,
+        b"connection"
+            | b"http2-settings"
+            | b"keep-alive"
+            | b"proxy-connection"
+            | b"te"
+            | b"transfer-encoding"
+            | b"upgrade"
+    )
 }
 
 /// Removes the hop-by-hop headers: those in RFC 9110 §7.6.1, and those that `Connection` lists.

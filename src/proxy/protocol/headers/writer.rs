@@ -7,6 +7,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_core::decide::headers::HeaderSink;
 use weir_core::number::header_value;
 
+use super::hop_by_hop::is_hop_by_hop;
 use crate::protocol::http1::write_field;
 
 /// The capacity to reserve for the headers that Weir adds to most messages.
@@ -153,20 +154,6 @@ pub(crate) fn is_inspected_header(name: &[u8]) -> bool {
             b"content-length" | b"retry-after" | b"trailer" | b"www-authenticate" | b"x-request-id"
         )
         || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-}
-
-/// Returns whether `name` is hop-by-hop even if `Connection` does not list it (RFC 9110 §7.6.1).
-pub(crate) fn is_hop_by_hop(name: &[u8]) -> bool {
-    matches!(
-        name,
-        b"connection"
-            | b"http2-settings"
-            | b"keep-alive"
-            | b"proxy-connection"
-            | b"te"
-            | b"transfer-encoding"
-            | b"upgrade"
-    )
 }
 
 /// Returns whether `lines` contains a `Date` header.
