@@ -92,7 +92,7 @@ tests:
               description: "All nodes are down or service discovery is failing. On Kubernetes, check that Prometheus selects the ServiceMonitor and that its namespace may access the admin port. See docs/monitoring.md."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirabsent
 
-  - name: a spike in denials fires, and a steady rate does not
+  - name: a spike in denials fires, and a steady rate, a new rule or a new Prometheus does not
     interval: 1m
     input_series:
       - series: weir_rule_denied_total{job="weir", service="s", rule="jumps", reason="limit"}
@@ -101,7 +101,16 @@ tests:
         values: 0+600x180
       - series: weir_rule_denied_total{job="weir", service="s", rule="new", reason="limit"}
         values: _x120 0+600x60
+      - series: weir_rule_denied_total{job="weir", service="s", rule="short-history", reason="limit"}
+        values: _x80 0+600x100
+      - series: weir_decisions_total{job="weir", service="s", rule="first-denials", outcome="admitted"}
+        values: 0+600x180
+      - series: weir_rule_denied_total{job="weir", service="s", rule="first-denials", reason="limit"}
+        values: _x120 0+600x60
     alert_rule_test:
+      # Prometheus has no history, or too little.
+      - {eval_time: 20m, alertname: WeirDeniesMore, exp_alerts: []}
+      - {eval_time: 70m, alertname: WeirDeniesMore, exp_alerts: []}
       - {eval_time: 118m, alertname: WeirDeniesMore, exp_alerts: []}
       - eval_time: 150m
         alertname: WeirDeniesMore
@@ -111,9 +120,9 @@ tests:
               summary: Rule jumps denies 10 requests per second, far more than an hour ago
               description: "`weir limits top` lists the rate-limited clients. Check for a faulty client or a limit that is too low."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirdeniesmore
-          - exp_labels: {severity: warning, service: s, rule: new}
+          - exp_labels: {severity: warning, service: s, rule: first-denials}
             exp_annotations:
-              summary: Rule new denies 10 requests per second, far more than an hour ago
+              summary: Rule first-denials denies 10 requests per second, far more than an hour ago
               description: "`weir limits top` lists the rate-limited clients. Check for a faulty client or a limit that is too low."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirdeniesmore
 

@@ -243,9 +243,14 @@ groups:
           description: "weir_requests_total shows the affected routes. weir_upstream_failures_total shows connection failures and timeouts; if it is flat, the upstream itself returns the errors."
           runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirerrors
 
+      # The rule must have been scraped for most of the hour that it is compared with. Its decisions show that if it denied nothing.
       - alert: WeirDeniesMore
         expr: |
           sum by (namespace, service, rule) (rate(weir_rule_denied_total{job="weir"}[10m])) > 1
+          and count_over_time((
+            sum by (namespace, service, rule) (weir_rule_denied_total{job="weir"})
+            or sum by (namespace, service, rule) (weir_decisions_total{job="weir"})
+          )[1h:5m] offset 1h) >= 9
           unless sum by (namespace, service, rule) (rate(weir_rule_denied_total{job="weir"}[10m]))
             <= 5 * sum by (namespace, service, rule) (rate(weir_rule_denied_total{job="weir"}[1h] offset 1h))
         for: 10m
