@@ -20,7 +20,7 @@ use cluster_tests::faults::{FaultKind, FaultPlan, FaultRun, Round};
 /// How long it takes if nobody says so: a little longer than it takes until each kind of fault has happened.
 const MINUTES: f64 = 2.0;
 
-/// Around the table in docs/reliability.md.
+/// Around the table in README.md, beside this file.
 const TABLE_BEGINS: &str = "<!-- faults -->";
 const TABLE_ENDS: &str = "<!-- end -->";
 
