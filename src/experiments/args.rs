@@ -64,7 +64,7 @@ pub struct SimArgs {
     /// Packet loss between nodes, such as `1%` or `0.01`.
     #[arg(long, value_name = "FRACTION", default_value = "0%", value_parser = fraction)]
     pub loss: f64,
-    /// Sync mode: `local`, `gossip` or `bounded`. In bounded mode, requests wait a few round trips for tokens.
+    /// Sync mode: `local`, `gossip` or `bounded`. In bounded mode, requests wait a few round trips for allowance.
     #[arg(long, value_name = "MODE", default_value = "gossip")]
     pub mode: SyncMode,
     /// Duration of the traffic from the start of a window, at most 1h [default: one window, at most 1m; 10s for

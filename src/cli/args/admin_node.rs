@@ -11,7 +11,7 @@ use crate::environment::is_variable_set;
 /// The default of `admin.listen`.
 const DEFAULT_ADMIN_ADDRESS: &str = "127.0.0.1:8001";
 
-/// By which node a running cluster is asked or changed.
+/// The node through which a command queries or changes a running cluster.
 #[derive(Clone, Args)]
 pub struct AdminNode {
     /// Admin address of any node in the cluster.

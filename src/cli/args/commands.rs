@@ -21,7 +21,7 @@ use weir_experiments::compare::CompareArgs;
 #[derive(Debug, Parser)]
 #[command(name = "weir", version, max_term_width = 100)]
 pub struct Cli {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
@@ -54,17 +54,17 @@ pub enum Command {
     /// Simulate a cluster and report its rate limit accuracy.
     #[cfg(feature = "experiments")]
     Sim(SimArgs),
-    /// Show the cluster's nodes and any problems that need attention.
+    /// Show the cluster's nodes and any findings that need attention.
     Status(StatusArgs),
     /// Show or change the sync mode of a running cluster.
     Mode(ModeArgs),
-    /// Show rate limits and their usage, or override them in a running cluster.
+    /// Show or change the rate limits and bans of a running cluster.
     Limits(LimitsArgs),
     /// Export the usage of every client of a rule, for billing.
     Usage(UsageArgs),
     /// Show the bounded mode roster, or remove a permanently stopped node from it.
     Roster(RosterArgs),
-    /// Generate a gossip encryption key or a consumer API key.
+    /// Generate a gossip key or an API key.
     Keygen(KeygenArgs),
     /// Print the JSON Schema of the configuration file, for editors and validators.
     Schema(SchemaArgs),
@@ -97,7 +97,7 @@ pub struct CheckArgs {
     /// Use `-` for standard input.
     #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with = "kong")]
     pub manifests: Vec<PathBuf>,
-    /// What `weir run` would be given.
+    /// The flags of `weir run` to validate.
     #[command(flatten)]
     pub run: RunArgs,
 }
@@ -105,7 +105,7 @@ pub struct CheckArgs {
 /// Flags of `weir convert`.
 #[derive(Clone, Debug, Args)]
 pub struct ConvertArgs {
-    /// Whose configuration it is.
+    /// The source gateway.
     #[command(subcommand)]
     pub from: ConvertCommand,
 }
@@ -142,7 +142,7 @@ fn mode_parser() -> impl TypedValueParser<Value = SyncMode> {
 /// Flags of `weir status`.
 #[derive(Clone, Debug, Args)]
 pub struct StatusArgs {
-    /// The node that is asked.
+    /// The node to query.
     #[command(flatten)]
     pub node: AdminNode,
     /// Print the node's response as JSON.
@@ -159,7 +159,7 @@ pub struct ModeArgs {
     /// Sync mode to switch to. Omit it to print the active mode.
     #[arg(value_parser = mode_parser())]
     pub mode: Option<SyncMode>,
-    /// The node that is asked.
+    /// The node to query.
     #[command(flatten)]
     pub node: AdminNode,
 }
@@ -167,15 +167,15 @@ pub struct ModeArgs {
 /// Flags of `weir roster`.
 #[derive(Clone, Debug, Args)]
 pub struct RosterArgs {
-    /// What to do [default: list].
+    /// The subcommand [default: list].
     #[command(subcommand)]
     pub command: Option<RosterCommand>,
-    /// The node that is asked.
+    /// The node to query.
     #[command(flatten)]
     pub node: AdminNode,
 }
 
-/// What `weir roster` does.
+/// The subcommands of `weir roster`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum RosterCommand {
     /// List the roster members and the share status of each window.
@@ -193,15 +193,15 @@ pub enum RosterCommand {
 /// Flags of `weir keygen`.
 #[derive(Clone, Debug, Args)]
 pub struct KeygenArgs {
-    /// For what [default: sealing gossip].
+    /// The kind of key [default: a gossip key].
     #[command(subcommand)]
     pub command: Option<KeygenCommand>,
 }
 
-/// What `weir keygen` makes keys for.
+/// The subcommands of `weir keygen`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum KeygenCommand {
-    /// Generate a consumer API key. Prints the key, then the hash to put in the configuration.
+    /// Generate an API key. Prints the key, then the hash to put in the configuration.
     ApiKey(ApiKeyArgs),
 }
 
@@ -211,7 +211,7 @@ pub struct ApiKeyArgs {
     /// Generate a basic authentication password for this username.
     #[arg(long, value_name = "NAME", value_parser = parse_username)]
     pub user: Option<String>,
-    /// Read an existing key or password from standard input and print only its hash.
+    /// Read an existing API key or password from standard input and print only its hash.
     #[arg(long)]
     pub stdin: bool,
 }

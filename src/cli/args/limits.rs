@@ -35,10 +35,10 @@ pub struct LimitsArgs {
 /// Selects one client of a rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct ClientArgs {
-    /// Change only this client, in whichever tier it is. Its usage and its limits of other periods stay.
+    /// Change only this client, whatever its plan. Its usage and its limits of other periods stay.
     #[arg(long, value_name = "CLIENT")]
     pub client: Option<String>,
-    /// Like --client, by the key that `top --json` shows.
+    /// Select the client by its key, as shown by `top --json`.
     #[arg(long, value_name = "HEX", conflicts_with = "client")]
     pub key: Option<String>,
 }
@@ -99,9 +99,9 @@ pub enum LimitsCommand {
         /// Client to look up: an IP address, a consumer, a group, or the value of a header or claim.
         client: String,
     },
-    /// Override the limits of a rule, or of one client, across the running cluster.
+    /// Make a runtime change to a rule, or set a client limit, on all nodes.
     ///
-    /// The override survives reloads and lasts until `unset`, as long as at least one node keeps running. Put
+    /// The change survives reloads and lasts until `unset`, as long as at least one node keeps running. Put
     /// permanent limits in the configuration.
     Set {
         /// Name of the rule.
@@ -114,17 +114,17 @@ pub enum LimitsCommand {
         /// The client to change instead of the whole rule.
         #[command(flatten)]
         only: ClientArgs,
-        /// Keep the rule's limits of other kinds and periods, or the client's other runtime limits.
+        /// Keep the rule's limits of other kinds and periods, or the client's other client limits.
         #[arg(long)]
         keep: bool,
-        /// Remove the override after this duration, such as `2h` (at most 30 days, or 366 with --client).
+        /// Revert the change after this duration, such as `2h` (at most 30 days, or 366 with --client).
         #[arg(long = "for", value_name = "DURATION", value_parser = humantime::parse_duration)]
         lasting: Option<Duration>,
         /// Report how many clients would be rate limited, without applying the change.
         #[arg(long, conflicts_with_all = ["client", "key"])]
         dry_run: bool,
     },
-    /// Remove an override and restore the configured limits.
+    /// Remove a rule's runtime change, or the client limits of one client.
     Unset {
         /// Name of the rule.
         rule: String,
@@ -132,13 +132,13 @@ pub enum LimitsCommand {
         #[command(flatten)]
         only: ClientArgs,
     },
-    /// List the clients that have runtime limits.
+    /// List the client limits.
     Clients {
         /// Number of clients to show, 1 to 50000.
         #[arg(long, short = 'n', value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=50_000))]
         count: u16,
     },
-    /// Reset one client's counters, refill its bucket and lift its ban, for a rule and its tiers on all nodes.
+    /// Reset one client's counters, refill its bucket and lift its ban, for a rule and its plans on all nodes.
     Reset {
         /// Name of the rule.
         rule: String,
@@ -149,7 +149,7 @@ pub enum LimitsCommand {
         #[arg(long, value_name = "HEX", conflicts_with = "client")]
         key: Option<String>,
     },
-    /// Deny all requests of one client under a rule and its tiers, on all nodes.
+    /// Deny all requests of one client under a rule and its plans, on all nodes.
     Ban {
         /// Name of the rule. It needs no `ban` setting.
         rule: String,

@@ -48,8 +48,8 @@ impl Args for RatelimitArgs {
             .value_name("HOST:PORT")
             .value_parser(peer_service)
             .help(
-                "gRPC address that reaches any replica, for peer discovery, or `off` [default: the Service that \
-                 leads to this replica; off with --seed or --dns]",
+                "gRPC address that reaches any node, for peer discovery, or `off` [default: the Service that \
+                 leads to this node; off with --seed or --dns]",
             );
         let command = RunArgs::augment_args(command).arg(peer_service);
         command

@@ -292,7 +292,7 @@ fn non_setting_arg(flag: &str) -> Arg {
         "--burst" => flag_arg("burst", "WEIR_BURST", "HITS")
             .help("Size of the token bucket [default: the number in --rate]"),
         "--concurrent" => flag_arg("concurrent", "WEIR_CONCURRENT", "REQUESTS")
-            .help("Most requests, streams and WebSockets in flight per key [default: none]"),
+            .help("Maximum number of requests, streams and WebSockets in flight per key [default: none]"),
         "--limit-by" => flag_arg("limit-by", "WEIR_LIMIT_BY", "KEY").help(
             "Key that the limits count by: ip, path, method, route, upstream, consumer, credential, \
                  header:NAME, cookie:NAME, query:NAME, claim:NAME, a combination such as ip+path, or all \
