@@ -45,34 +45,39 @@ pub struct SimArgs {
     #[arg(long, value_name = "LIMIT", default_value = "1000/minute")]
     pub limit: WindowLimit,
     /// Response time of the upstream for a concurrency limit, 1ms to 2s [default: 500ms].
-    #[arg(long, value_name = "DURATION", value_parser = upstream_delay)]
+    #[arg(long, value_name = "DURATION", value_parser = upstream_delay, help_heading = "Traffic")]
     pub upstream_delay: Option<Duration>,
     /// Total requests per second across all clients and nodes, 1 to 1000000.
-    #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Traffic")]
     pub rate: u32,
     /// Traffic pattern: `even` (all clients at the same rate), `zipf` (client n at 1/n of the first client's
     /// rate), `one` (a single client) or `burst` (like `even`, but each second's requests arrive within 10
     /// ms). Each request goes to a random node.
-    #[arg(long, value_name = "PATTERN", default_value = "even")]
+    #[arg(
+        long,
+        value_name = "PATTERN",
+        default_value = "even",
+        help_heading = "Traffic"
+    )]
     pub pattern: Pattern,
     /// Number of clients [default: 1 with `one`, otherwise 100, or fewer if memory requires it].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Traffic")]
     pub clients: Option<u32>,
     /// One-way network delay between nodes, at most 10s. Random jitter averaging 10% of it is added.
-    #[arg(long, value_name = "DURATION", default_value = "1ms", value_parser = parse_sim_delay)]
+    #[arg(long, value_name = "DURATION", default_value = "1ms", value_parser = parse_sim_delay, help_heading = "Network")]
     pub delay: Duration,
     /// Packet loss between nodes, such as `1%` or `0.01`.
-    #[arg(long, value_name = "FRACTION", default_value = "0%", value_parser = fraction)]
+    #[arg(long, value_name = "FRACTION", default_value = "0%", value_parser = fraction, help_heading = "Network")]
     pub loss: f64,
     /// Sync mode: `local`, `gossip` or `bounded`. In bounded mode, requests wait a few round trips for allowance.
     #[arg(long, value_name = "MODE", default_value = "gossip")]
     pub mode: SyncMode,
     /// Duration of the traffic from the start of a window, at most 1h [default: one window, at most 1m; 10s for
     /// a token bucket or concurrency limit].
-    #[arg(long, value_name = "DURATION", value_parser = parse_sim_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_sim_duration, help_heading = "Traffic")]
     pub duration: Option<Duration>,
     /// Random seed. The same seed produces the same result.
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Traffic")]
     pub seed: u64,
     /// Print the result as one JSON object.
     #[arg(long)]

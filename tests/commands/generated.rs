@@ -79,5 +79,7 @@ fn each_command_has_a_manual_page() {
         run.contains("WEIR_SYNC_MODE") && run.contains("\\-\\-sync\\-mode"),
         "{run}"
     );
+    assert!(run.contains(".SH EXAMPLES\n  weir run "), "{run}");
     assert!(pages.join("weir-roster-forget.1").exists());
+    assert!(!pages.join("weir-reference.1").exists());
 }

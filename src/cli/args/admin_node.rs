@@ -18,6 +18,7 @@ pub struct AdminNode {
     #[arg(
         long,
         global = true,
+        help_heading = "Connection",
         env = "WEIR_ADMIN",
         value_name = "HOST:PORT",
         default_value = DEFAULT_ADMIN_ADDRESS
@@ -28,6 +29,7 @@ pub struct AdminNode {
         long,
         alias = "admin-token",
         global = true,
+        help_heading = "Connection",
         env = "WEIR_ADMIN_TOKEN",
         value_name = "TOKEN",
         hide_env_values = true

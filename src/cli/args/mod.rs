@@ -7,10 +7,12 @@
 //! - `commands`: the list of commands, and the flags of the small ones.
 //! - `run`, `ratelimit`, `limits`: the flags of the large ones.
 //! - `admin_node`: `--admin` and `--token`.
+//! - `help`: command groups and examples.
 //! - `suggestions`: tips for rejected command lines.
 
 mod admin_node;
 mod commands;
+mod help;
 mod limits;
 pub(crate) mod ratelimit;
 mod run;
@@ -21,6 +23,7 @@ pub use self::commands::{
     ApiKeyArgs, CheckArgs, Cli, Command, CompletionsArgs, ConvertArgs, ConvertCommand, KeygenArgs,
     KeygenCommand, KongArgs, ManArgs, ModeArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs,
 };
+pub(crate) use self::help::command_with_help;
 pub use self::limits::{ClientArgs, LimitsArgs, LimitsCommand, UsageArgs, UsageFormat};
 pub use self::ratelimit::RatelimitArgs;
 pub use self::run::RunArgs;

@@ -67,14 +67,26 @@ run_args! {
         kong: Option<PathBuf> = "--kong",
         node_id: Option<String> = "--node-id",
         listen: Vec<String> = "--listen",
+        reload_interval: Option<String> = "--reload-interval",
     }
-    "Admin" {
-        admin: Option<String> = "--admin",
-        admin_token: Option<String> = "--admin-token",
+    "Proxy" {
+        upstreams: Vec<String> = "--upstream",
+        workers: Option<String> = "--workers",
+        trusted_proxies: Vec<String> = "--trusted-proxy",
+        connections_max: Option<String> = "--connections-max",
+        drain_delay: Option<String> = "--drain-delay",
+        drain_timeout: Option<String> = "--drain-timeout",
+        debug_headers: Option<String> = "--debug-headers",
     }
-    "Rate limit service" {
-        ratelimit_listen: Option<String> = "--ratelimit-listen",
-        ratelimit_token: Option<String> = "--ratelimit-token",
+    "Limits" {
+        limits: Vec<String> = "--limit",
+        rate: Option<String> = "--rate",
+        burst: Option<String> = "--burst",
+        concurrent: Option<String> = "--concurrent",
+        limit_by: Option<String> = "--limit-by",
+        max_keys: Option<String> = "--max-keys",
+        snapshot: Option<String> = "--snapshot",
+        hide_headers: Option<String> = "--hide-headers",
     }
     "Cluster" {
         cluster_id: Option<String> = "--cluster-id",
@@ -87,6 +99,23 @@ run_args! {
         gossip_interval: Option<String> = "--gossip-interval",
         join_grace: Option<String> = "--join-grace",
     }
+    "Admin" {
+        admin: Option<String> = "--admin",
+        admin_token: Option<String> = "--admin-token",
+    }
+    "Log" {
+        log: Option<String> = "--log",
+        log_json: Option<String> = "--log-json",
+    }
+    "Kubernetes" {
+        kubernetes: Option<String> = "--kubernetes",
+        kubernetes_take_over: Vec<String> = "--kubernetes-take-over",
+        kubernetes_copy: Option<PathBuf> = "--kubernetes-copy",
+    }
+    "Rate limit service" {
+        ratelimit_listen: Option<String> = "--ratelimit-listen",
+        ratelimit_token: Option<String> = "--ratelimit-token",
+    }
     "Sync" {
         sync_mode: Option<String> = "--sync-mode",
         tick: Option<String> = "--tick",
@@ -97,35 +126,6 @@ run_args! {
         frame_version: Option<String> = "--frame-version",
         max_clock_skew: Option<String> = "--max-clock-skew",
         confirmation_wait: Option<String> = "--confirmation-wait",
-    }
-    "Limits" {
-        limits: Vec<String> = "--limit",
-        rate: Option<String> = "--rate",
-        burst: Option<String> = "--burst",
-        concurrent: Option<String> = "--concurrent",
-        limit_by: Option<String> = "--limit-by",
-        max_keys: Option<String> = "--max-keys",
-        snapshot: Option<String> = "--snapshot",
-        hide_headers: Option<String> = "--hide-headers",
-    }
-    "Proxy" {
-        upstreams: Vec<String> = "--upstream",
-        workers: Option<String> = "--workers",
-        trusted_proxies: Vec<String> = "--trusted-proxy",
-        connections_max: Option<String> = "--connections-max",
-        drain_delay: Option<String> = "--drain-delay",
-        drain_timeout: Option<String> = "--drain-timeout",
-        debug_headers: Option<String> = "--debug-headers",
-    }
-    "" {
-        kubernetes: Option<String> = "--kubernetes",
-        kubernetes_take_over: Vec<String> = "--kubernetes-take-over",
-        kubernetes_copy: Option<PathBuf> = "--kubernetes-copy",
-        reload_interval: Option<String> = "--reload-interval",
-    }
-    "Log" {
-        log: Option<String> = "--log",
-        log_json: Option<String> = "--log-json",
     }
 }
 

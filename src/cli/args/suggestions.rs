@@ -3,10 +3,10 @@
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Error, Parser as _};
+use clap::{Error, FromArgMatches as _};
 use weir_core::text::sanitize;
 
-use super::Cli;
+use super::{Cli, command_with_help};
 
 impl Cli {
     /// Parses the command line `args`, which starts with the program name.
@@ -14,7 +14,11 @@ impl Cli {
     /// # Errors
     /// Any clap error, including requests for help or the version.
     pub fn parse_args(args: &[OsString]) -> Result<Self, Error> {
-        Self::try_parse_from(args).map_err(|mut error| {
+        let mut command = command_with_help();
+        let matches = command.try_get_matches_from_mut(args);
+        let parsed = matches
+            .and_then(|matches| Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
+        parsed.map_err(|mut error| {
             if let Some(tip) = tip(args, &error) {
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }

@@ -21,7 +21,7 @@ pub struct CompareArgs {
     #[arg(long, value_name = "LIMIT", default_value = "100/10s")]
     pub limit: WindowLimit,
     /// Response time of the upstream for a concurrency limit, 1ms to 2s [default: 500ms].
-    #[arg(long, value_name = "DURATION", value_parser = crate::args::upstream_delay)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::args::upstream_delay, help_heading = "Traffic")]
     pub upstream_delay: Option<Duration>,
     /// Key that the limit counts by: ip, header:NAME, cookie:NAME, query:NAME, path, method, route, upstream,
     /// consumer, credential, claim:NAME or all. Combine keys with `+`.
@@ -29,19 +29,24 @@ pub struct CompareArgs {
     pub limit_by: CountBy,
     /// Total requests per second, 1 to 20000. Requests are sent on schedule without waiting for earlier
     /// responses (open loop).
-    #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=20_000))]
+    #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=20_000), help_heading = "Traffic")]
     pub rate: u32,
     /// Duration of the traffic per mode, 1s to 10m. Traffic starts at a window boundary. A partial window is
     /// excluded from the results unless it is the only one.
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Traffic")]
     pub duration: Duration,
     /// Distribution of requests across nodes: `even` (round-robin), `one` (first node only), `zipf` (node n
     /// gets 1/n of the first node's traffic) or `burst` (round-robin, all at the start of each window).
-    #[arg(long, value_name = "PATTERN", default_value = "even")]
+    #[arg(
+        long,
+        value_name = "PATTERN",
+        default_value = "even",
+        help_heading = "Traffic"
+    )]
     pub pattern: Pattern,
     /// Number of clients. Each has a separate limit, keyed by IP address, header, cookie, query parameter or
     /// path.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = "Traffic")]
     pub clients: u32,
     /// Modes to compare, in order: `local`, `gossip`, `bounded`, `eventual` (gossip without burst protection) or
     /// `redis` (requires --redis). The default omits `bounded` for a token bucket or concurrency limit.
@@ -61,18 +66,28 @@ pub struct CompareArgs {
     #[arg(long = "fault", value_name = "FAULT", value_delimiter = ',')]
     pub faults: Vec<Fault>,
     /// Measure a running cluster instead of starting one. Repeat with `http://HOST:PORT` for each node.
-    #[arg(long = "target", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["faults", "redis", "nodes"])]
+    #[arg(long = "target", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["faults", "redis", "nodes"], help_heading = "Running cluster")]
     pub targets: Vec<String>,
     /// Admin address of a --target node. If set, the cluster is switched to each of --modes and then
     /// restored. Otherwise it is measured once in its current mode.
-    #[arg(long, value_name = "ADDR:PORT", requires = "targets")]
+    #[arg(
+        long,
+        value_name = "ADDR:PORT",
+        requires = "targets",
+        help_heading = "Running cluster"
+    )]
     pub admin: Option<String>,
     /// Bearer token for the admin API [env: WEIR_ADMIN_TOKEN].
     // The variable is read by `token`: it is there for other commands, too, and as a flag it would ask for --admin.
-    #[arg(long, value_name = "TOKEN", requires = "admin")]
+    #[arg(
+        long,
+        value_name = "TOKEN",
+        requires = "admin",
+        help_heading = "Running cluster"
+    )]
     pub admin_token: Option<String>,
     /// Random seed. The same seed produces the same requests.
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Traffic")]
     pub seed: u64,
     /// Also write a self-contained HTML report with charts.
     #[arg(long, value_name = "FILE")]
