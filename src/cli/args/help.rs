@@ -19,126 +19,7 @@ const GROUPS: [(&str, &str, &str); 8] = [
 ];
 
 /// One paragraph per command: its name in brackets, then its examples. Lines fit a terminal of 80 columns.
-const EXAMPLES: &str = "\
-[weir]
-# Proxy port 8000 to an upstream, with 100 requests a minute per IP address
-weir run --upstream http://127.0.0.1:9000 --limit 100/minute
-# Show the flags and examples of a command
-weir help run
-
-[weir run]
-weir run --config weir.yaml
-# Without a file: 100 requests a minute per IP address
-weir run --upstream http://127.0.0.1:9000 --limit 100/minute
-
-[weir check]
-weir check --config weir.yaml
-weir check --manifests manifests/ --strict
-
-[weir status]
-weir status --admin 127.0.0.1:8001 --watch
-
-[weir limits]
-weir limits
-# Raise the limit of the rule `api` for two hours
-weir limits set api 500/minute --for 2h
-
-[weir limits list]
-weir limits list --json
-
-[weir limits set]
-# Make a runtime change to the rule `api` for two hours
-weir limits set api 500/minute --for 2h
-# Count the clients that a lower limit would deny
-weir limits set api 10/minute --dry-run
-# Set a client limit
-weir limits set api 1000/minute --client 203.0.113.7
-
-[weir limits unset]
-weir limits unset api
-weir limits unset api --client 203.0.113.7
-
-[weir limits top]
-weir limits top -n 10 --watch
-
-[weir limits show]
-weir limits show 203.0.113.7
-
-[weir limits clients]
-weir limits clients -n 500
-
-[weir limits reset]
-weir limits reset api 203.0.113.7
-
-[weir limits ban]
-weir limits ban api 203.0.113.7 --for 1h
-
-[weir limits unban]
-weir limits unban api 203.0.113.7
-
-[weir limits bans]
-weir limits bans --json
-
-[weir usage]
-weir usage --rule plan --format table
-# Export last month's usage
-weir usage --rule plan --window previous --period month > bill.csv
-
-[weir mode]
-weir mode
-weir mode gossip
-
-[weir roster]
-weir roster
-weir roster forget node-3
-
-[weir roster list]
-weir roster list --admin 127.0.0.1:8001
-
-[weir roster forget]
-weir roster forget node-3
-
-[weir keygen]
-weir keygen > gossip.key
-weir keygen api-key
-
-[weir keygen api-key]
-weir keygen api-key
-# Hash an existing API key
-weir keygen api-key --stdin < key.txt
-
-[weir convert]
-weir convert kong kong.yaml --output weir.yaml
-
-[weir convert kong]
-weir convert kong kong.yaml --strict --output weir.yaml
-
-[weir ratelimit]
-# Serve the files in /srv/runtime/ratelimit/config
-RUNTIME_ROOT=/srv/runtime RUNTIME_SUBDIRECTORY=ratelimit weir ratelimit
-
-[weir demo]
-weir demo --nodes 5 --limit 10/minute
-
-[weir echo]
-weir echo --listen 127.0.0.1:9000 --delay 20ms
-
-[weir compare]
-weir compare --nodes 5 --limit 100/10s --report report.html
-# Split the cluster for two seconds
-weir compare --modes gossip,bounded --fault partition:2s..4s
-
-[weir sim]
-weir sim --nodes 10 --limit 100/minute --rate 500 --loss 1%
-
-[weir completions]
-weir completions bash > weir.bash
-
-[weir man]
-weir man ~/.local/share/man/man1
-
-[weir schema]
-weir schema --output weir.schema.json";
+const EXAMPLES: &str = include_str!("examples.txt");
 
 /// Returns the parser of [`Cli`] with groups and examples in its help.
 pub(crate) fn command_with_help() -> Command {
@@ -185,7 +66,8 @@ fn render_group(parent: &Command, title: &str, members: &'static str) -> Option<
 
 fn examples(path: &str) -> Option<&'static str> {
     let label = format!("[{path}]\n");
-    EXAMPLES.split("\n\n").find_map(|text| text.strip_prefix(&label))
+    let mut paragraphs = EXAMPLES.trim_end().split("\n\n");
+    paragraphs.find_map(|text| text.strip_prefix(&label))
 }
 
 fn heading(title: &str) -> String {
