@@ -28,8 +28,8 @@ use governor::{Quota, RateLimiter};
 use weir_core::bounded::Shares;
 use weir_core::decide::{Charge, Limiter, Outcome};
 use weir_core::{
-    Hits, Identity, IdentityHasher, KeyHash, Period, RowKey, Rule, SendThresholds, SyncMode, UnixMillis,
-    Window,
+    GossipSendThresholds, Hits, Identity, IdentityHasher, KeyHash, Period, RowKey, Rule, SyncMode,
+    UnixMillis, Window,
 };
 
 #[path = "support/cpu_time.rs"]
@@ -69,7 +69,7 @@ fn limiter(windows: &[&str]) -> Limiter {
 fn limiter_in(mode: SyncMode, windows: &[&str]) -> Limiter {
     let rule = Rule::new("per-client", windows.iter().map(|text| text.parse().unwrap()));
     let rows = KEYS * u32::try_from(windows.len()).unwrap() + KEYS / 10;
-    let limiter = Limiter::new(vec![rule], mode, SendThresholds::default(), rows);
+    let limiter = Limiter::new(vec![rule], mode, GossipSendThresholds::default(), rows);
     limiter.set_replicas(3);
     limiter.counters().set_shares(Box::new(Third));
     limiter

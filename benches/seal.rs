@@ -6,7 +6,7 @@ use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_mai
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use weir_cluster::crypto::keyring::{GossipKey, Keyring};
-use weir_cluster::crypto::seal::Envelope;
+use weir_cluster::crypto::seal::DatagramCipher;
 
 #[path = "support/cpu_time.rs"]
 mod cpu_time;
@@ -18,8 +18,8 @@ fn seal_and_open(criterion: &mut Criterion<CpuTime>) {
     let mut rng = StdRng::seed_from_u64(1);
     let key = GossipKey::generate(&mut rng).to_base64();
     let keyring = Keyring::parse(&key).expect("a generated key is valid");
-    let envelope = Envelope::sealed(&keyring, "weir");
-    let plaintext = [7; DATAGRAM_BYTES - Envelope::OVERHEAD_BYTES];
+    let envelope = DatagramCipher::sealed(&keyring, "weir");
+    let plaintext = [7; DATAGRAM_BYTES - DatagramCipher::OVERHEAD_BYTES];
     let mut datagram = Vec::with_capacity(DATAGRAM_BYTES);
 
     let mut group = criterion.benchmark_group("datagram of 1,200 bytes");

@@ -16,14 +16,14 @@ use std::time::Duration;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use weir_cluster::crypto::keyring::Keyring;
-use weir_cluster::crypto::seal::Envelope;
+use weir_cluster::crypto::seal::DatagramCipher;
 use weir_cluster::transport::fragment;
 use weir_core::bounded::{Membership, ShareTable};
 use weir_core::decide::{Charge, Limiter};
 use weir_core::gossip::codec::{Body, Delta, FRAME_VERSION, Frame, TransferKind, decode};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::{CountBy, Hits, KeyHash, Now, Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_core::{CountBy, GossipSendThresholds, Hits, KeyHash, Now, Rule, SyncMode, UnixMillis};
 
 /// That of the fuzz target `replication`, so that the rows of the seeds are in time there.
 const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
@@ -173,7 +173,12 @@ impl Virtual {
             mode,
             ..Rule::new(name, [window.parse().expect("a limit")])
         });
-        let limiter = Limiter::new(rules.into(), SyncMode::Gossip, SendThresholds::default(), 1 << 15);
+        let limiter = Limiter::new(
+            rules.into(),
+            SyncMode::Gossip,
+            GossipSendThresholds::default(),
+            1 << 15,
+        );
         let id = ReplicaId {
             node: format!("n{index:04}").parse().expect("a node id"),
             generation: Generation(1),
@@ -392,10 +397,10 @@ fn envelope_seeds(folder: &Path, frame: &[u8]) -> io::Result<()> {
     let ring = Keyring::parse(RING).expect("two valid keys");
     let mut rng = StdRng::seed_from_u64(1);
     for (choice, name, envelope) in [
-        (0, "sealed", Envelope::sealed(&ring, "weir")),
-        (1, "open", Envelope::open_to_all("weir")),
-        (0, "sealed-elsewhere", Envelope::sealed(&ring, "other")),
-        (1, "open-elsewhere", Envelope::open_to_all("other")),
+        (0, "sealed", DatagramCipher::sealed(&ring, "weir")),
+        (1, "open", DatagramCipher::open_to_all("weir")),
+        (0, "sealed-elsewhere", DatagramCipher::sealed(&ring, "other")),
+        (1, "open-elsewhere", DatagramCipher::open_to_all("other")),
     ] {
         let mut datagram = Vec::new();
         envelope.seal(&mut rng, &[fragment::FRAME_HEADER, frame], &mut datagram);
@@ -410,7 +415,7 @@ fn envelope_seeds(folder: &Path, frame: &[u8]) -> io::Result<()> {
 
 fn fragment_seeds(folder: &Path) -> io::Result<()> {
     let message: Vec<u8> = (0..3_000_u32).map(|at| (at % 251) as u8).collect();
-    let pieces = fragment::split(&message, 7, 512).expect("it fits");
+    let pieces = fragment::split_message(&message, 7, 512).expect("it fits");
     let mut records: Vec<Vec<u8>> = pieces
         .map(|(header, payload)| {
             let length = u16::try_from(header.as_slice().len() + payload.len()).expect("short");

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use clap::{Parser, ValueEnum};
 
 use weir_sim::{
-    BoundedReport, BoundedSchedule, FaultReport, Schedule, ScheduleReport, Violation, WaitReport,
+    BoundedReport, BoundedSchedule, FaultReport, GossipSchedule, ScheduleReport, Violation, WaitReport,
     run_bounded, run_schedule,
 };
 
@@ -84,8 +84,8 @@ impl Args {
     /// Runs the schedule of `seed`; a violation comes with its trace, if one is kept.
     fn run(&self, seed: u64, trace: bool) -> Result<Held, (Violation, Vec<String>)> {
         let mut schedule = match self.profile {
-            Profile::Random => Schedule::random(seed),
-            Profile::Lossy => Schedule::lossy(seed),
+            Profile::Random => GossipSchedule::random(seed),
+            Profile::Lossy => GossipSchedule::lossy(seed),
             Profile::Bounded => {
                 let mut schedule = BoundedSchedule::random(seed);
                 schedule.world.trace = trace;

@@ -11,17 +11,17 @@ const PURGE_DELAY_OPTION: libmimalloc_sys::mi_option_t = 15;
 const PURGE_DELAY_MS: std::ffi::c_long = 200;
 
 /// `mi_option_arena_max_object_size` of mimalloc.h.
-const ARENA_MAX_OBJECT_SIZE: libmimalloc_sys::mi_option_t = 45;
+const ARENA_OBJECT_SIZE_OPTION: libmimalloc_sys::mi_option_t = 45;
 /// The size in KiB above which a block is mapped separately. In an arena, a zeroed block that overlaps any used memory is
 /// cleared as a whole, which would make the empty counter table resident.
 const ARENA_OBJECT_KIB_MAX: std::ffi::c_long = 4 << 10;
 
 /// Sets mimalloc's options. Call it before starting any other thread.
 #[expect(unsafe_code, reason = "the allocator has no other way to be set")]
-pub(crate) fn tune() {
+pub(crate) fn configure_mimalloc() {
     for (option, value) in [
         (PURGE_DELAY_OPTION, PURGE_DELAY_MS),
-        (ARENA_MAX_OBJECT_SIZE, ARENA_OBJECT_KIB_MAX),
+        (ARENA_OBJECT_SIZE_OPTION, ARENA_OBJECT_KIB_MAX),
     ] {
         // SAFETY: it stores a number, and there is no other thread yet. The option's `MIMALLOC_` variable takes precedence.
         unsafe { libmimalloc_sys::mi_option_set_default(option, value) };
@@ -35,7 +35,7 @@ mod tests {
     fn the_options_that_are_set_begin_as_a_second_and_as_two_gibibytes() {
         for (option, default) in [
             (super::PURGE_DELAY_OPTION, 1_000),
-            (super::ARENA_MAX_OBJECT_SIZE, 2 << 20),
+            (super::ARENA_OBJECT_SIZE_OPTION, 2 << 20),
         ] {
             // SAFETY: it loads a number that nobody stores meanwhile.
             assert_eq!(unsafe { libmimalloc_sys::mi_option_get(option) }, default);

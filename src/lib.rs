@@ -40,17 +40,18 @@ pub mod config {
         CorsConfig, DescriptorConfig, DescriptorLimit, DescriptorOptions, DnsConfig, DomainConfig,
         EjectionConfig, ExternalAuth, FILE_BYTES_MAX, FixedResponse, Forward, GatewayServiceConfig, HashBy,
         HeaderCase, HeaderChanges, HeaderMatch, HealthConfig, HostInfo as Surroundings, HostMatch,
-        IdGenerator, InvalidBalance as NoBalance, IpRestriction, KubernetesConfig, LONG_WINDOW, Layer,
-        ListenerConfig, LogConfig, Mirror, NoSharePolicy as WithoutShare, Origin, OriginMatch, Origins,
-        PathChange, PathMatch, Pattern, PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch,
-        RatelimitConfig, Redirect, ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction,
-        RouteConfig, RouteMatch, RoutePolicies as RouteTerms, RoutingConfig,
-        SNAPSHOT_WINDOW_MIN as KEPT_WINDOW_MIN, SessionCookie, SnapshotConfig, SplitAction as PartAction,
-        StatusRange, SyncConfig, Target, Template, TemplateContext as Circumstances, TlsConfig, TlsVersion,
-        TracingConfig, UpstreamConfig, UpstreamHost, UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents,
-        ValueMatch, WeightedAction as RoutePart, addresses_conflict as clash, arguments,
-        closest_name as nearest, identity_keys_differ as has_other_identities, json_schema,
-        required_prefix as plain_beginning, rule_from_object as rule_of_object, rule_object_schema,
+        IdGenerator, InvalidBalance as NoBalance, IpRestriction, KubernetesConfig,
+        LONG_WINDOW_THRESHOLD as LONG_WINDOW, Layer, ListenerConfig, LogConfig, Mirror,
+        NoSharePolicy as WithoutShare, Origin, OriginMatch, Origins, PathChange, PathMatch, Pattern,
+        PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch, RatelimitConfig, Redirect,
+        ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction, RouteConfig, RouteMatch,
+        RoutePolicies as RouteTerms, RoutingConfig, SNAPSHOT_WINDOW_MIN as KEPT_WINDOW_MIN, SessionCookie,
+        SnapshotConfig, SplitAction as PartAction, StatusRange, SyncConfig, Target, Template,
+        TemplateContext as Circumstances, TlsConfig, TlsVersion, TracingConfig, UpstreamConfig, UpstreamHost,
+        UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents, ValueMatch, WeightedAction as RoutePart,
+        addresses_conflict as clash, arguments, closest_name as nearest,
+        identity_keys_differ as has_other_identities, json_schema, required_prefix as plain_beginning,
+        rule_from_object as rule_of_object, rule_object_schema,
     };
 }
 
@@ -68,7 +69,8 @@ pub mod gateway {
     #[doc(hidden)]
     pub use weir_gateway::ExplicitSettings as Placement;
     pub use weir_gateway::{
-        Addresses, ControlSignals as Hangups, FileDigests as Look, ShutdownOutcome as Ending,
+        BoundAddresses as Addresses, ControlSignals as Hangups, FileDigests as Look,
+        ShutdownOutcome as Ending,
     };
     #[cfg(feature = "kubernetes")]
     #[doc(hidden)]
@@ -78,12 +80,14 @@ pub mod gateway {
 #[doc(hidden)]
 pub mod admin {
     pub use weir_admin::{
-        Admin, AdminError as Refused, AdminListener, CONNECTIONS_MAX, LimitsChange, Node, TIMEOUT,
+        Admin, AdminError as Refused, AdminListener, CONNECTIONS_MAX, LimitsChange, Node,
+        REQUEST_TIMEOUT as TIMEOUT,
     };
 
     pub mod audit {
         pub use weir_admin::audit::{
-            PeakUsage as Fullest, excess_samples as totals, peak_usage as fullest, window_samples as readings,
+            PeakLimitUsage as Fullest, over_admission_metric_samples as totals, peak_limit_usage as fullest,
+            window_metric_samples as readings,
         };
     }
 
@@ -95,14 +99,15 @@ pub mod admin {
         pub use weir_admin::metrics::{
             AuditedExcess, AuditedWindow, CONTENT_TYPE, DecisionCount, DiscoveryStats as DiscoveryReading,
             GossipStats as GossipReading, HistogramSnapshot as HistogramReading, Metrics,
-            RouteStats as RouteReading, Scrape, TokenWaitStats as WaitReading,
+            RouteStats as RouteReading, ScrapeEncoder as Scrape, TokenWaitStats as WaitReading,
             UpstreamStats as UpstreamReading,
         };
     }
 
     pub mod status {
         pub use weir_admin::status::{
-            StatusInputs as Insight, format_duration as lasting, join_names as listed, status,
+            StatusInputs as Insight, build_status_view as status, format_duration as lasting,
+            join_names as listed,
         };
     }
 
@@ -126,9 +131,10 @@ pub mod admin {
 #[doc(hidden)]
 pub mod admission {
     pub use weir_node::admission::{
-        ANNOUNCE_WAIT_MAX as ANNOUNCE_MAX, AdmissionDriver as Rights, FlushFuture as Announced,
-        GossipWaker as OnDue, LATENCY_BUCKETS, LeaseWaits as ConfirmationWaits, Slots, WaitLog,
-        WaitOutcome as WaitEnd, bucket_index as bucket_of, get_in_touch, micros, wall_clock,
+        AdmissionDriver as Rights, FlushFuture as Announced, GOSSIP_FLUSH_WAIT_MAX as ANNOUNCE_MAX,
+        GossipWaker as OnDue, LATENCY_BUCKETS, LeaseWaits as ConfirmationWaits, Slots,
+        WaitMetricsRecorder as WaitLog, WaitOutcome as WaitEnd, bucket_index as bucket_of, get_in_touch,
+        micros, wall_clock,
     };
 }
 
@@ -140,8 +146,9 @@ pub mod bounded {
         HandoffRecord as EstateRecord, HandoffState as Estate, HandoffStatus as WillStatus,
         LogProgress as Logs, MemberInfo as Sight, MemberStatus, Membership, NoShareReason as Blocked,
         PeriodStatus, RecordError, Roster, RosterConfig, RosterRecord, ShareTable, TokenAccount as Account,
-        TokenExchange as Rights, TokenReply as Answer, TokenRequest as Ask, allowance,
-        choose_successor as heir, grace, priority, replica_hash,
+        TokenExchange as Rights, TokenReply as Answer, TokenRequest as Ask, choose_successor as heir,
+        replica_hash, row_retention as grace, token_allowance as allowance,
+        token_contention_priority as priority,
     };
 }
 
@@ -160,7 +167,9 @@ pub mod cli {
         };
         pub use weir_cli::config::{UnknownVariables, read_text};
         #[cfg(feature = "experiments")]
-        pub use weir_experiments::args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
+        pub use weir_experiments::args::{
+            DemoArgs, EchoArgs, ReferenceGatewayArgs as ReferenceArgs, SimArgs,
+        };
         #[cfg(feature = "experiments")]
         pub use weir_experiments::compare::CompareArgs;
     }
@@ -252,8 +261,9 @@ pub mod cluster {
 
     pub mod fragment {
         pub use weir_cluster::transport::fragment::{
-            Content, ContentError, FRAME_HEADER, Fragment, HEADER_BYTES_MAX, MESSAGE_BYTES_MAX,
-            MessageTooLong as TooLong, PlaintextHeader as Header, Reassembly, parse, split,
+            ContentError, DatagramContent as Content, FRAME_HEADER, Fragment, HEADER_BYTES_MAX,
+            MESSAGE_BYTES_MAX, MessageTooLong as TooLong, PlaintextHeader as Header, Reassembly,
+            parse_datagram_content as parse, split_message as split,
         };
     }
 
@@ -262,7 +272,7 @@ pub mod cluster {
     }
 
     pub mod seal {
-        pub use weir_cluster::crypto::seal::{DecryptError as OpenError, Envelope};
+        pub use weir_cluster::crypto::seal::{DatagramCipher as Envelope, DecryptError as OpenError};
     }
 
     pub mod snapshot {
@@ -291,9 +301,10 @@ pub mod consumers {
 #[doc(hidden)]
 pub mod kong {
     pub use weir_kong::{
-        Conversion, KONG_FILE_BYTES_MAX, KongFile as Source, LIMIT_PLUGINS as LIMITING,
-        PolicyMapping as Policies, Summary, TreeConversion as Converted, Variables, convert, convert_all,
-        convert_tree, prefix_regex as beginning, redirect_to,
+        Conversion, ConversionSummary as Summary, KONG_FILE_BYTES_MAX, KongFile as Source,
+        LIMIT_PLUGINS as LIMITING, SyncPolicyMapping as Policies, TreeConversion as Converted,
+        VariableLookup as Variables, allow_any_suffix as beginning, convert, convert_all, convert_tree,
+        redirect_to,
     };
 }
 
@@ -311,25 +322,30 @@ pub mod limit {
     };
     pub use weir_core::gossip::Heartbeat as Pulse;
     pub use weir_core::lease::{LeaseScope as Lead, Permit};
-    pub use weir_core::table::{CounterStats, Policy, RowRef, RowView, Shortfall as Short, TableFull};
+    pub use weir_core::table::{
+        CounterStats, RowRef, RowView, TableFull, TokenShortfall as Short, WindowPolicy as Policy,
+    };
     pub use weir_core::{
-        Algorithm, CompositeKey as Combination, CountBy, DenialResponse as DeniedAnswer, FailPolicy,
-        FormEncoded as FormText, HeaderSettings, HeaderStyle, Hits, Identity, IdentityHasher, IpPrefixes,
-        KeyHash, Limit, LimitKind, MissingPolicy as Missing, Now, OverflowPolicy as Overflow, Period,
-        RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, Selector as Who,
-        StatusRange as Statuses, SyncMode, UnixMillis, Window, WindowLimit, Windows, without_parameter,
+        Algorithm, CompositeKey as Combination, CountBy, DenialResponse as DeniedAnswer,
+        ExclusiveRuleSetName as RuleSet, FormEncoded as FormText, HeaderSettings, HeaderStyle, Hits,
+        Identity, IdentityHasher, IpPrefixes, KeyHash, Limit, LimitKind, MissingKeyPolicy as Missing, Now,
+        OverflowPolicy as Overflow, Period, RequestCostSources as RequestHits, RowKey, Rule, RuleError,
+        RuleId, RuleOptions, RuleScope, Selector as Who, StatusRange as Statuses,
+        SyncFailurePolicy as FailPolicy, SyncMode, UnixMillis, Window, WindowLimit, WindowLimits as Windows,
+        without_parameter,
     };
 
     pub mod headers {
         pub use weir_core::decide::HeaderNames;
         pub use weir_core::decide::headers::{
-            HeaderSink as FieldSink, X_WEIR_DENIED, apply, explanation, write_headers as tell,
+            HeaderSink as FieldSink, X_WEIR_DENIED, apply, denial_explanation as explanation,
+            write_headers as tell,
         };
         pub use weir_core::{HeaderSettings, HeaderStyle};
     }
 
     pub mod significance {
-        pub use weir_core::SendThresholds as Significance;
+        pub use weir_core::GossipSendThresholds as Significance;
     }
 }
 
@@ -398,8 +414,8 @@ pub mod ratelimit {
 
     pub mod standalone {
         pub use weir_ratelimit_service::standalone::{
-            ConfigUpdate as Update, Environment, PeerList, Problem, Problems, Replica, Sockets, Standalone,
-            Tree, parse_for_fuzzing,
+            ConfigUpdate as Update, DescriptorTree as Tree, Environment, PeerList, Problem, Problems,
+            Replica, Sockets, Standalone, parse_for_fuzzing,
         };
     }
 }
@@ -425,10 +441,12 @@ pub mod replication {
             Body, CONFIRMATION_BYTES_MAX, COUNT_MAX, Confirmation, ConfirmationFrame, Delta, DeltaRow,
             Digest, DigestEntry, FRAME_BYTES_MAX, FRAME_BYTES_SENT_MAX, FRAME_VERSION,
             FRAME_VERSION_CONFIRMATIONS, FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST,
-            FRAME_VERSION_TOKENS as FRAME_VERSION_RIGHTS, Frame, GRANTS_MAX, Grant, Interval,
-            ReceivedInterval as Received, Transfer, TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX,
-            decode, decode_confirmations, delta_bytes, digest_bytes, encode, encode_as, encode_confirmations,
-            entry_bytes, frame_bytes, grants_bytes, group_bytes, has_confirmations, has_leases, row_bytes,
+            FRAME_VERSION_TOKENS as FRAME_VERSION_RIGHTS, Frame, GRANTS_PER_ROW_MAX as GRANTS_MAX, Grant,
+            Interval, LOG_VERSION_MAX as VERSION_MAX, ReceivedInterval as Received, Transfer, TransferKind,
+            Version, WINDOW_MILLIS_MAX, decode, decode_confirmations, delta_overhead_bytes as delta_bytes,
+            digest_bytes, digest_entry_bytes as entry_bytes, encode, encode_as, encode_confirmations,
+            frame_bytes, grants_bytes, group_header_bytes as group_bytes,
+            is_confirmation_frame as has_confirmations, is_lease_frame as has_leases, row_bytes,
             transfer_bytes,
         };
     }
@@ -438,17 +456,20 @@ pub mod replication {
 #[doc(hidden)]
 pub mod sim {
     pub use weir_sim::{
-        Arrival, BoundedReport, BoundedSchedule, BoundedWorld, Convergence, Fault, FaultReport, Flood, Link,
-        Network, Oracle, Pattern, Plan, PlanError, PlanOutcome, PlanReport, Request, ResetReport, Sabotage,
-        Schedule, ScheduleReport, Spread, Violation, WaitReport, Waits, World, WorldConfig, run_bounded,
-        run_resets, run_schedule,
+        Arrival, BoundedReport, BoundedSchedule, BoundedWorldConfig as BoundedWorld,
+        ConvergencePercentiles as Convergence, Fault, FaultReport, FloodKind as Flood,
+        GossipSchedule as Schedule, InjectedBug as Sabotage, LinkConfig as Link, Network, Oracle, PlanError,
+        PlanOutcome, PlanReport, Request, RequestDistribution as Spread, ResetReport, ScheduleReport,
+        SimulationPlan as Plan, TrafficPattern as Pattern, Violation, WaitReport, WaitStats as Waits, World,
+        WorldConfig, run_bounded, run_resets, run_schedule,
     };
 }
 
 #[doc(hidden)]
 pub mod sockets {
     pub use weir_io::sockets::{
-        EXHAUSTED_PAUSE, bind, bind_shared, is_connection_error as is_of_one_connection,
-        is_local_exhaustion as is_of_this_machine, probe, probe_host, raise_descriptor_limit,
+        FD_EXHAUSTION_PAUSE as EXHAUSTED_PAUSE, bind_overlapping as bind_shared, bind_per_thread as bind,
+        check_ip_is_local as probe_host, is_connection_error as is_of_one_connection,
+        is_resource_exhaustion as is_of_this_machine, probe, raise_descriptor_limit,
     };
 }

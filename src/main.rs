@@ -5,7 +5,7 @@ mod allocator;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    allocator::tune();
+    allocator::configure_mimalloc();
     let args: Vec<_> = std::env::args_os().collect();
     weir_cli::main(&args)
 }

@@ -24,7 +24,7 @@ use weir_core::decide::{Charge, Limiter, Outcome};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::{
-    Hits, Identity, IdentityHasher, KeyHash, Now, RowKey, Rule, SendThresholds, SyncMode, UnixMillis,
+    GossipSendThresholds, Hits, Identity, IdentityHasher, KeyHash, Now, RowKey, Rule, SyncMode, UnixMillis,
 };
 
 #[global_allocator]
@@ -56,9 +56,9 @@ impl Node {
     fn new(index: usize, rows: u32) -> Self {
         let rule = Rule::new("per-client", ["1000000000/day".parse().expect("a window")]);
         // Every change is sent, so that all nodes know all rows.
-        let significance = SendThresholds {
+        let significance = GossipSendThresholds {
             epsilon_permille: 0,
-            ..SendThresholds::default()
+            ..GossipSendThresholds::default()
         };
         let limiter = Limiter::new(vec![rule], SyncMode::Gossip, significance, rows);
         limiter.set_replicas(NODES as u32);

@@ -11,7 +11,7 @@ use crate::http_client::fetch;
 ///
 /// # Errors
 /// The request fails, the status is not 200, or the body is not JSON.
-pub async fn json(admin: SocketAddr, path: &str) -> Result<Value, String> {
+pub async fn fetch_json(admin: SocketAddr, path: &str) -> Result<Value, String> {
     let response = fetch(admin, path).await.map_err(|error| format!("{error:#}"))?;
     if response.status != StatusCode::OK {
         return Err(format!("{path}: {}", response.status));
@@ -24,7 +24,7 @@ pub async fn json(admin: SocketAddr, path: &str) -> Result<Value, String> {
 ///
 /// # Errors
 /// The request to `/metrics` fails.
-pub async fn metric(admin: SocketAddr, name: &str, label: &str) -> Result<f64, String> {
+pub async fn fetch_metric(admin: SocketAddr, name: &str, label: &str) -> Result<f64, String> {
     let response = fetch(admin, "/metrics")
         .await
         .map_err(|error| format!("{error:#}"))?;
@@ -41,8 +41,8 @@ pub async fn metric(admin: SocketAddr, name: &str, label: &str) -> Result<f64, S
 ///
 /// # Errors
 /// `/metrics` does not answer.
-pub async fn lease_timeouts(admin: SocketAddr) -> Result<u64, String> {
-    let proxy = metric(admin, "weir_confirmation_waits_overdue_total", "").await?;
-    let service = metric(admin, "weir_ratelimit_confirmation_waits_overdue_total", "").await?;
+pub async fn fetch_lease_timeout_count(admin: SocketAddr) -> Result<u64, String> {
+    let proxy = fetch_metric(admin, "weir_confirmation_waits_overdue_total", "").await?;
+    let service = fetch_metric(admin, "weir_ratelimit_confirmation_waits_overdue_total", "").await?;
     Ok((proxy + service) as u64)
 }

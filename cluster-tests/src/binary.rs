@@ -25,7 +25,7 @@ pub fn weir_path() -> PathBuf {
 /// # Panics
 /// The binary cannot be run.
 #[must_use]
-pub fn run(args: &[&str]) -> Output {
+pub fn run_weir(args: &[&str]) -> Output {
     Command::new(weir_path())
         .args(args)
         .env_clear()
@@ -33,18 +33,18 @@ pub fn run(args: &[&str]) -> Output {
         .expect("the weir binary runs")
 }
 
-/// Like [`run`], against the admin API at `admin`, without blocking the runtime.
+/// Like [`run_weir`], against the admin API at `admin`, without blocking the runtime.
 ///
 /// # Panics
 /// The binary cannot be run.
-pub async fn run_with_admin(admin: SocketAddr, args: &[&str]) -> Output {
+pub async fn run_weir_with_admin(admin: SocketAddr, args: &[&str]) -> Output {
     let admin = admin.to_string();
     let args: Vec<String> = args
         .iter()
         .chain(&["--admin", &admin])
         .map(ToString::to_string)
         .collect();
-    let command = move || run(&args.iter().map(String::as_str).collect::<Vec<_>>());
+    let command = move || run_weir(&args.iter().map(String::as_str).collect::<Vec<_>>());
     tokio::task::spawn_blocking(command)
         .await
         .expect("the command runs")

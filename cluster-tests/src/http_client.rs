@@ -13,7 +13,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
 /// The request header that identifies the client. The rules of the scenarios count by it.
-pub const CLIENT_HEADER: &str = "x-client";
+pub const CLIENT_IDENTITY_HEADER: &str = "x-client";
 
 /// The bearer token of the admin API, for nodes that require one.
 pub(crate) const ADMIN_TOKEN: &str = "scenario";
@@ -35,19 +35,19 @@ pub struct HttpResponse {
 impl HttpResponse {
     /// Returns the ID of the node that responded (`X-Weir-Node`).
     #[must_use]
-    pub fn node(&self) -> Option<&str> {
+    pub fn node_id(&self) -> Option<&str> {
         self.headers.get("x-weir-node")?.to_str().ok()
     }
 
     /// Returns the start of the window that the request was counted in (`X-Weir-Window`), in Unix milliseconds.
     #[must_use]
-    pub fn window(&self) -> Option<u64> {
+    pub fn window_start_ms(&self) -> Option<u64> {
         self.headers.get("x-weir-window")?.to_str().ok()?.parse().ok()
     }
 
     /// Returns the hits that remain in the most restrictive window (`RateLimit-Remaining`).
     #[must_use]
-    pub fn remaining(&self) -> Option<u64> {
+    pub fn remaining_hits(&self) -> Option<u64> {
         self.headers
             .get("ratelimit-remaining")?
             .to_str()
@@ -67,7 +67,7 @@ pub async fn fetch(address: SocketAddr, path: &str) -> anyhow::Result<HttpRespon
             .header(HOST, address.to_string())
             .header(AUTHORIZATION, format!("Bearer {ADMIN_TOKEN}"))
             .body(Empty::new())?;
-        read(connect(address).await?.send_request(request).await?).await
+        read_response(connect(address).await?.send_request(request).await?).await
     };
     tokio::time::timeout(TIMEOUT, exchange)
         .await
@@ -83,7 +83,9 @@ pub(crate) async fn connect(address: SocketAddr) -> anyhow::Result<SendRequest<E
     Ok(sender)
 }
 
-pub(crate) async fn read(response: hyper::Response<hyper::body::Incoming>) -> anyhow::Result<HttpResponse> {
+pub(crate) async fn read_response(
+    response: hyper::Response<hyper::body::Incoming>,
+) -> anyhow::Result<HttpResponse> {
     let (head, body) = response.into_parts();
     Ok(HttpResponse {
         status: head.status,

@@ -47,4 +47,4 @@ pub use host::process::Process;
 pub use http_client::HttpResponse;
 pub use node::Node;
 pub use upstream::Upstream;
-pub use wait::{DEADLINE, wait_until, while_progressing};
+pub use wait::{DEADLINE, await_with_stall_timeout, wait_until};

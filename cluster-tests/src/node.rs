@@ -27,9 +27,9 @@ const GOSSIP_PORT: u16 = 7946;
 #[derive(Debug)]
 pub struct Node {
     id: String,
-    listen: SocketAddr,
-    admin: SocketAddr,
-    gossip: SocketAddr,
+    proxy_address: SocketAddr,
+    admin_address: SocketAddr,
+    gossip_address: SocketAddr,
     advertised_addr: SocketAddr,
     args: Vec<String>,
     environment: Vec<(String, String)>,
@@ -38,7 +38,7 @@ pub struct Node {
     /// Whether the node gets its ID and addresses from the environment and its configuration, like a pod.
     is_pod: bool,
     /// Whether the configuration file sets the listen address, instead of a flag.
-    has_config_listener: bool,
+    is_listen_address_in_config: bool,
     directory: PathBuf,
     start_count: u32,
     process: Option<Child>,
@@ -47,18 +47,18 @@ pub struct Node {
 impl Node {
     /// Creates a node with its own loopback ports, without starting it. Its logs go to `directory`.
     pub(crate) fn new(id: &str, directory: &Path) -> Self {
-        let [listen, admin, gossip] = [(); 3].map(|()| ports::reserve());
+        let [listen, admin, gossip] = [(); 3].map(|()| ports::reserve_port());
         Self {
             id: id.to_owned(),
-            listen,
-            admin,
-            gossip,
+            proxy_address: listen,
+            admin_address: admin,
+            gossip_address: gossip,
             advertised_addr: gossip,
             args: Vec::new(),
             environment: Vec::new(),
             command_prefix: Vec::new(),
             is_pod: false,
-            has_config_listener: false,
+            is_listen_address_in_config: false,
             directory: directory.to_owned(),
             start_count: 0,
             process: None,
@@ -68,10 +68,10 @@ impl Node {
     /// Places the node on `host` as a pod, without flags for its ID and addresses.
     pub(crate) fn in_pod(mut self, host: &Host) -> Self {
         let at = |port| SocketAddr::from((host.address(), port));
-        self.listen = at(LISTEN_PORT);
-        self.admin = at(ADMIN_PORT);
-        self.gossip = at(GOSSIP_PORT);
-        self.advertised_addr = self.gossip;
+        self.proxy_address = at(LISTEN_PORT);
+        self.admin_address = at(ADMIN_PORT);
+        self.gossip_address = at(GOSSIP_PORT);
+        self.advertised_addr = self.gossip_address;
         self.command_prefix = host.command_prefix();
         self.is_pod = true;
         self
@@ -87,12 +87,12 @@ impl Node {
 
     /// Takes the listen address from the configuration file instead of a flag.
     pub(crate) fn listen_from_config(mut self) -> Self {
-        self.has_config_listener = true;
+        self.is_listen_address_in_config = true;
         self
     }
 
     /// Sets the address that the node advertises to its peers, such as that of a proxy.
-    pub(crate) fn with_advertised(mut self, address: SocketAddr) -> Self {
+    pub(crate) fn with_advertised_addr(mut self, address: SocketAddr) -> Self {
         self.advertised_addr = address;
         self
     }
@@ -109,7 +109,7 @@ impl Node {
     }
 
     /// Sets or removes one environment variable for the next start.
-    pub fn change_environment(&mut self, name: &str, value: Option<String>) {
+    pub fn set_env_var(&mut self, name: &str, value: Option<String>) {
         self.environment.retain(|(known, _)| known != name);
         self.environment
             .extend(value.map(|value| (name.to_owned(), value)));
@@ -123,20 +123,20 @@ impl Node {
 
     /// Returns the address that clients connect to.
     #[must_use]
-    pub fn listen(&self) -> SocketAddr {
-        self.listen
+    pub fn proxy_address(&self) -> SocketAddr {
+        self.proxy_address
     }
 
     /// Returns the address of the admin API.
     #[must_use]
-    pub fn admin(&self) -> SocketAddr {
-        self.admin
+    pub fn admin_address(&self) -> SocketAddr {
+        self.admin_address
     }
 
     /// Returns the bind address for gossip. Peers send to it directly unless a proxy is between them.
     #[must_use]
-    pub fn gossip(&self) -> SocketAddr {
-        self.gossip
+    pub fn gossip_address(&self) -> SocketAddr {
+        self.gossip_address
     }
 
     /// Returns the gossip address that the node advertises to its peers.
@@ -178,14 +178,14 @@ impl Node {
         }
         let flags = [
             ("--node-id", self.id.clone()),
-            ("--listen", self.listen.to_string()),
-            ("--admin", self.admin.to_string()),
-            ("--gossip", self.gossip.to_string()),
+            ("--listen", self.proxy_address.to_string()),
+            ("--admin", self.admin_address.to_string()),
+            ("--gossip", self.gossip_address.to_string()),
             ("--advertise", self.advertised_addr.to_string()),
         ];
         let flags = flags
             .into_iter()
-            .filter(|(flag, _)| !(self.has_config_listener && *flag == "--listen"))
+            .filter(|(flag, _)| !(self.is_listen_address_in_config && *flag == "--listen"))
             .flat_map(|(flag, value)| [flag.to_owned(), value]);
         flags.collect()
     }
@@ -293,8 +293,8 @@ impl Node {
     pub async fn await_ready(&mut self) {
         let what = format!("node {} is ready", self.id);
         wait_until(&what, DEADLINE, async || {
-            assert!(self.is_running(), "node {} ended:\n{}", self.id, self.log());
-            let response = fetch(self.admin, "/readyz")
+            assert!(self.is_running(), "node {} ended:\n{}", self.id, self.read_log());
+            let response = fetch(self.admin_address, "/readyz")
                 .await
                 .map_err(|error| format!("{error:#}"))?;
             match response.status {
@@ -309,18 +309,18 @@ impl Node {
     ///
     /// # Errors
     /// The request fails, the status is not 200, or the body is not JSON.
-    pub async fn json(&self, path: &str) -> Result<Value, String> {
-        admin::json(self.admin, path).await
+    pub async fn fetch_admin_json(&self, path: &str) -> Result<Value, String> {
+        admin::fetch_json(self.admin_address, path).await
     }
 
     /// Checks that the node has a bounded mode share of the current `window`.
     ///
     /// # Errors
     /// The node has no share; the message is the reason that it reports.
-    pub async fn check_has_share(&self, window: Window) -> Result<(), String> {
-        let roster = self.json("/v1/roster").await?;
+    pub async fn check_has_token_share(&self, window: Window) -> Result<(), String> {
+        let roster = self.fetch_admin_json("/v1/roster").await?;
         let shares = roster["shares"].as_array().ok_or("/v1/roster: no shares")?;
-        let start = i64::try_from(window.start).map_err(|error| error.to_string())?;
+        let start = i64::try_from(window.start_ms).map_err(|error| error.to_string())?;
         let start = Timestamp::from_millisecond(start).map_err(|error| error.to_string())?;
         let share = shares
             .iter()
@@ -337,8 +337,8 @@ impl Node {
     ///
     /// # Errors
     /// See [`Node::json`].
-    pub async fn clock_offsets(&self) -> Result<Vec<(String, i64)>, String> {
-        let peers = self.json("/v1/peers").await?;
+    pub async fn peer_clock_offsets_ms(&self) -> Result<Vec<(String, i64)>, String> {
+        let peers = self.fetch_admin_json("/v1/peers").await?;
         let peers = peers["peers"].as_array().ok_or("/v1/peers: no list of peers")?;
         let live = peers.iter().filter(|peer| peer["state"] == "live");
         let offsets = live.filter_map(|peer| {
@@ -354,8 +354,8 @@ impl Node {
     ///
     /// # Errors
     /// See [`Node::json`].
-    pub async fn peers(&self, state: &str) -> Result<Vec<String>, String> {
-        let peers = self.json("/v1/peers").await?;
+    pub async fn peer_ids_in_state(&self, state: &str) -> Result<Vec<String>, String> {
+        let peers = self.fetch_admin_json("/v1/peers").await?;
         let peers = peers["peers"].as_array().ok_or("/v1/peers: no list of peers")?;
         let mut names: Vec<String> = peers
             .iter()
@@ -372,13 +372,13 @@ impl Node {
     ///
     /// # Errors
     /// The request to `/metrics` fails.
-    pub async fn metric(&self, name: &str, label: &str) -> Result<f64, String> {
-        admin::metric(self.admin, name, label).await
+    pub async fn fetch_metric(&self, name: &str, label: &str) -> Result<f64, String> {
+        admin::fetch_metric(self.admin_address, name, label).await
     }
 
     /// Returns the stdout and stderr of all incarnations of the node.
     #[must_use]
-    pub fn log(&self) -> String {
+    pub fn read_log(&self) -> String {
         let mut all = String::new();
         for incarnation in 1..=self.start_count {
             let text = std::fs::read(self.log_path(incarnation)).unwrap_or_default();
@@ -391,7 +391,7 @@ impl Node {
     /// Waits until the log contains `text`. A node writes it asynchronously.
     pub async fn await_log(&self, text: &str) {
         wait_until(text, DEADLINE, async || {
-            let log = self.log();
+            let log = self.read_log();
             log.contains(text).then_some(()).ok_or(log)
         })
         .await;
@@ -411,7 +411,7 @@ impl Drop for Node {
             clock::clean_up_faketime(child.id());
         }
         if std::thread::panicking() {
-            eprintln!("{}", self.log());
+            eprintln!("{}", self.read_log());
         }
     }
 }

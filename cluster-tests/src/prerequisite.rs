@@ -24,7 +24,7 @@ thread_local! {
 #[macro_export]
 macro_rules! require {
     ($($prerequisite:ident),+) => {
-        if !$crate::prerequisite::declare(&[$($crate::prerequisite::Prerequisite::$prerequisite),+]) {
+        if !$crate::prerequisite::check_or_record_skip(&[$($crate::prerequisite::Prerequisite::$prerequisite),+]) {
             return;
         }
     };
@@ -43,7 +43,7 @@ pub enum Prerequisite {
 
 impl Prerequisite {
     /// Fails the calling test unless it declared this prerequisite.
-    pub(crate) fn assert_declared(self) {
+    pub(crate) fn assert_required_by_test(self) {
         // Benchmarks run on the main thread and are never skipped.
         let is_benchmark = thread::current().name() == Some("main");
         assert!(
@@ -53,21 +53,21 @@ impl Prerequisite {
     }
 
     /// Describes each missing part, with its remedy.
-    fn missing_parts(self) -> Vec<String> {
+    fn missing_dependencies(self) -> Vec<String> {
         let parts = match self {
             Self::Namespaces => vec![
-                missing_privileges(),
-                missing_program("unshare", "util-linux"),
-                missing_program("nsenter", "util-linux"),
-                missing_program("ip", "iproute2"),
-                missing_program("iptables", "iptables"),
+                missing_privileges_hint(),
+                missing_program_hint("unshare", "util-linux"),
+                missing_program_hint("nsenter", "util-linux"),
+                missing_program_hint("ip", "iproute2"),
+                missing_program_hint("iptables", "iptables"),
             ],
             Self::DnsServer => vec![
-                missing_program("knotd", "knot"),
-                missing_program("knsupdate", "knot-dnsutils"),
+                missing_program_hint("knotd", "knot"),
+                missing_program_hint("knsupdate", "knot-dnsutils"),
             ],
             Self::FakeTime => {
-                let is_installed = Path::new(&faketime_library()).is_file();
+                let is_installed = Path::new(&faketime_library_path()).is_file();
                 vec![(!is_installed).then(|| install_hint("libfaketime", "libfaketime"))]
             }
         };
@@ -81,11 +81,11 @@ impl Prerequisite {
 /// # Panics
 /// A prerequisite is missing and the skip cannot be recorded.
 #[must_use]
-pub fn declare(prerequisites: &[Prerequisite]) -> bool {
+pub fn check_or_record_skip(prerequisites: &[Prerequisite]) -> bool {
     DECLARED.with_borrow_mut(|declared| declared.extend(prerequisites));
     let missing: Vec<_> = prerequisites
         .iter()
-        .flat_map(|each| each.missing_parts())
+        .flat_map(|each| each.missing_dependencies())
         .collect();
     if missing.is_empty() {
         return true;
@@ -106,25 +106,25 @@ pub fn declare(prerequisites: &[Prerequisite]) -> bool {
     false
 }
 
-fn missing_privileges() -> Option<String> {
+fn missing_privileges_hint() -> Option<String> {
     if !rustix::process::geteuid().is_root() {
         return Some("network namespaces require root (run scripts/test as root)".to_owned());
     }
     // Root in a container can lack the capabilities. Missing programs are reported separately.
     let probe = Command::new("unshare")
         .args(["--net", "--mount", "ip", "link", "set", "lo", "up"])
-        .env("PATH", TOOL_PATH)
+        .env("PATH", TOOL_SEARCH_PATH)
         .output();
     let is_denied = is_installed("ip") && probe.is_ok_and(|probe| !probe.status.success());
     is_denied.then(|| "cannot create network namespaces (grant CAP_SYS_ADMIN and CAP_NET_ADMIN)".to_owned())
 }
 
-fn missing_program(program: &str, package: &str) -> Option<String> {
+fn missing_program_hint(program: &str, package: &str) -> Option<String> {
     (!is_installed(program)).then(|| install_hint(program, package))
 }
 
 fn is_installed(program: &str) -> bool {
-    env::split_paths(TOOL_PATH).any(|directory| directory.join(program).is_file())
+    env::split_paths(TOOL_SEARCH_PATH).any(|directory| directory.join(program).is_file())
 }
 
 fn install_hint(name: &str, package: &str) -> String {
@@ -132,10 +132,10 @@ fn install_hint(name: &str, package: &str) -> String {
 }
 
 /// The path where Debian installs libfaketime.
-pub(crate) fn faketime_library() -> String {
+pub(crate) fn faketime_library_path() -> String {
     let architecture = std::env::consts::ARCH;
     format!("/usr/lib/{architecture}-linux-gnu/faketime/libfaketimeMT.so.1")
 }
 
-/// The search path for tools, independent of the `TOOL_PATH` of the calling shell.
-pub(crate) const TOOL_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
+/// The search path for tools, independent of the `TOOL_SEARCH_PATH` of the calling shell.
+pub(crate) const TOOL_SEARCH_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";

@@ -17,14 +17,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::host::clock::now;
-use crate::http_client::CLIENT_HEADER;
+use crate::host::clock::now_unix_ms;
+use crate::http_client::CLIENT_IDENTITY_HEADER;
 
 /// The request header that numbers requests, for [`Upstream::arrivals`].
 pub const REQUEST_ID_HEADER: &str = "x-number";
 
 /// The request header that delays the response by a number of milliseconds.
-pub const DELAY_HEADER: &str = "x-delay";
+pub const RESPONSE_DELAY_HEADER: &str = "x-delay";
 
 /// An HTTP/1.1 server that counts requests by client, can hold back its responses, and accepts upgrades.
 #[derive(Debug)]
@@ -36,30 +36,30 @@ pub struct Upstream {
 
 /// The arrival times of the requests that have a [`REQUEST_ID_HEADER`].
 #[derive(Clone, Debug)]
-pub struct Arrivals(Arc<State>);
+pub struct RequestArrivalTimes(Arc<State>);
 
-impl Arrivals {
+impl RequestArrivalTimes {
     /// Removes and returns the arrival time of request `number` in Unix milliseconds, if it has arrived.
     #[must_use]
-    pub fn take(&self, number: u64) -> Option<u64> {
-        self.0.counts().arrivals.remove(&number)
+    pub fn take_arrival_ms(&self, number: u64) -> Option<u64> {
+        self.0.counts().arrival_ms_by_request.remove(&number)
     }
 }
 
 #[derive(Debug)]
 struct State {
-    counts: Mutex<Counts>,
+    counts: Mutex<RequestStats>,
     is_holding_responses: watch::Sender<bool>,
 }
 
 #[derive(Debug, Default)]
-struct Counts {
-    by_client: HashMap<String, u64>,
-    held_responses: usize,
+struct RequestStats {
+    requests_by_client: HashMap<String, u64>,
+    held_response_count: usize,
     /// The current and the peak number of requests in progress, by client.
-    concurrency: HashMap<String, (usize, usize)>,
+    current_and_peak_concurrency: HashMap<String, (usize, usize)>,
     /// The arrival time of each request in Unix milliseconds, by request number.
-    arrivals: HashMap<u64, u64>,
+    arrival_ms_by_request: HashMap<u64, u64>,
 }
 
 impl Upstream {
@@ -98,8 +98,13 @@ impl Upstream {
 
     /// Returns the number of requests received from the client `identity`.
     #[must_use]
-    pub fn count(&self, identity: &str) -> u64 {
-        self.state.counts().by_client.get(identity).copied().unwrap_or(0)
+    pub fn request_count(&self, identity: &str) -> u64 {
+        self.state
+            .counts()
+            .requests_by_client
+            .get(identity)
+            .copied()
+            .unwrap_or(0)
     }
 
     /// Returns the peak number of concurrent requests from the client `identity`.
@@ -107,21 +112,21 @@ impl Upstream {
     pub fn peak_concurrency(&self, identity: &str) -> usize {
         self.state
             .counts()
-            .concurrency
+            .current_and_peak_concurrency
             .get(identity)
             .map_or(0, |(_, peak)| *peak)
     }
 
     /// Returns a handle to the arrival times of numbered requests.
     #[must_use]
-    pub fn arrivals(&self) -> Arrivals {
-        Arrivals(Arc::clone(&self.state))
+    pub fn arrivals(&self) -> RequestArrivalTimes {
+        RequestArrivalTimes(Arc::clone(&self.state))
     }
 
     /// Returns the number of requests whose responses are being held back.
     #[must_use]
-    pub fn held_responses(&self) -> usize {
-        self.state.counts().held_responses
+    pub fn held_response_count(&self) -> usize {
+        self.state.counts().held_response_count
     }
 
     /// Holds back all responses until [`Upstream::release_responses`].
@@ -142,7 +147,7 @@ impl Drop for Upstream {
 }
 
 impl State {
-    fn counts(&self) -> MutexGuard<'_, Counts> {
+    fn counts(&self) -> MutexGuard<'_, RequestStats> {
         self.counts.lock().expect("no holder of this lock panics")
     }
 }
@@ -156,7 +161,10 @@ struct InFlightGuard<'a> {
 impl<'a> InFlightGuard<'a> {
     fn begin(state: &'a State, client: String) -> Self {
         let mut counts = state.counts();
-        let (current, peak) = counts.concurrency.entry(client.clone()).or_default();
+        let (current, peak) = counts
+            .current_and_peak_concurrency
+            .entry(client.clone())
+            .or_default();
         *current += 1;
         *peak = (*peak).max(*current);
         Self { state, client }
@@ -165,7 +173,12 @@ impl<'a> InFlightGuard<'a> {
 
 impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        if let Some((current, _)) = self.state.counts().concurrency.get_mut(&self.client) {
+        if let Some((current, _)) = self
+            .state
+            .counts()
+            .current_and_peak_concurrency
+            .get_mut(&self.client)
+        {
             *current -= 1;
         }
     }
@@ -192,7 +205,7 @@ async fn serve_connection(stream: TcpStream, state: Arc<State>) {
 async fn respond(request: Request<Incoming>, state: &State) -> Result<Response<Full<Bytes>>, Infallible> {
     let client = request
         .headers()
-        .get(CLIENT_HEADER)
+        .get(CLIENT_IDENTITY_HEADER)
         .map_or(&b""[..], |value| value.as_bytes());
     let client = String::from_utf8_lossy(client).into_owned();
     let _in_progress = InFlightGuard::begin(state, client.clone());
@@ -200,9 +213,11 @@ async fn respond(request: Request<Incoming>, state: &State) -> Result<Response<F
     let number = number.and_then(|value| value.to_str().ok()?.parse().ok());
     {
         let mut counts = state.counts();
-        counts.arrivals.extend(number.map(|number: u64| (number, now())));
-        *counts.by_client.entry(client).or_default() += 1;
-        counts.held_responses += 1;
+        counts
+            .arrival_ms_by_request
+            .extend(number.map(|number: u64| (number, now_unix_ms())));
+        *counts.requests_by_client.entry(client).or_default() += 1;
+        counts.held_response_count += 1;
     }
     // The sender lives in `state`, so the wait cannot fail.
     let _ = state
@@ -210,19 +225,19 @@ async fn respond(request: Request<Incoming>, state: &State) -> Result<Response<F
         .subscribe()
         .wait_for(|held| !held)
         .await;
-    state.counts().held_responses -= 1;
-    let delay = request.headers().get(DELAY_HEADER);
+    state.counts().held_response_count -= 1;
+    let delay = request.headers().get(RESPONSE_DELAY_HEADER);
     if let Some(millis @ 1..) = delay.and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
         tokio::time::sleep(Duration::from_millis(millis)).await;
     }
     if request.headers().contains_key(UPGRADE) {
-        return Ok(upgrade(request));
+        return Ok(accept_websocket_upgrade(request));
     }
     Ok(Response::new(Full::from("hello\n")))
 }
 
 /// Accepts an upgrade, and keeps the connection open until the peer closes it.
-fn upgrade(request: Request<Incoming>) -> Response<Full<Bytes>> {
+fn accept_websocket_upgrade(request: Request<Incoming>) -> Response<Full<Bytes>> {
     let response = Response::builder()
         .status(StatusCode::SWITCHING_PROTOCOLS)
         .header(CONNECTION, "upgrade")

@@ -36,7 +36,7 @@ pub async fn wait_until<T>(
 ///
 /// # Panics
 /// `progress` has not increased for `deadline`; the message contains `description`.
-pub async fn while_progressing<T>(
+pub async fn await_with_stall_timeout<T>(
     description: &str,
     deadline: Duration,
     progress: &AtomicUsize,
@@ -67,7 +67,7 @@ mod tests {
             steps.fetch_add(1, Relaxed);
             std::future::pending::<()>().await;
         };
-        while_progressing("steps", POLL_INTERVAL, &steps, work).await;
+        await_with_stall_timeout("steps", POLL_INTERVAL, &steps, work).await;
     }
 
     #[tokio::test]

@@ -8,7 +8,7 @@ use libfuzzer_sys::fuzz_target;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use weir_cluster::crypto::keyring::Keyring;
-use weir_cluster::crypto::seal::{DecryptError, Envelope};
+use weir_cluster::crypto::seal::{DecryptError, DatagramCipher};
 
 /// 32 bytes of 7, then 32 bytes of 8: the second only opens.
 const RING: &str =
@@ -16,9 +16,9 @@ const RING: &str =
 /// Bytes before the plaintext of an open datagram.
 const OPEN_HEADER_BYTES: usize = 9;
 
-static SEALED: LazyLock<Envelope> =
-    LazyLock::new(|| Envelope::sealed(&Keyring::parse(RING).expect("two valid keys"), "weir"));
-static OPEN: LazyLock<Envelope> = LazyLock::new(|| Envelope::open_to_all("weir"));
+static SEALED: LazyLock<DatagramCipher> =
+    LazyLock::new(|| DatagramCipher::sealed(&Keyring::parse(RING).expect("two valid keys"), "weir"));
+static OPEN: LazyLock<DatagramCipher> = LazyLock::new(|| DatagramCipher::open_to_all("weir"));
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((choice, rest)) = bytes.split_first() else {
@@ -32,11 +32,11 @@ fuzz_target!(|bytes: &[u8]| {
     }
 });
 
-fn open_hostile(envelope: &Envelope, datagram: &[u8]) {
+fn open_hostile(envelope: &DatagramCipher, datagram: &[u8]) {
     let mut copy = datagram.to_vec();
     let opened = envelope.open(&mut copy).map(|plaintext| plaintext.len());
     let least = if envelope.is_sealed() {
-        Envelope::OVERHEAD_BYTES
+        DatagramCipher::OVERHEAD_BYTES
     } else {
         OPEN_HEADER_BYTES
     };
@@ -50,7 +50,7 @@ fn open_hostile(envelope: &Envelope, datagram: &[u8]) {
     }
 }
 
-fn round_trip(envelope: &Envelope, bytes: &[u8]) {
+fn round_trip(envelope: &DatagramCipher, bytes: &[u8]) {
     let Some((&[seed, at_high, at_low, flip], plaintext)) = bytes.split_first_chunk::<4>() else {
         return;
     };
@@ -58,7 +58,7 @@ fn round_trip(envelope: &Envelope, bytes: &[u8]) {
     let mut datagram = vec![0xff; 3];
     let mut rng = StdRng::seed_from_u64(u64::from(seed));
     envelope.seal(&mut rng, &[head, tail], &mut datagram);
-    assert!(datagram.len() <= plaintext.len() + Envelope::OVERHEAD_BYTES);
+    assert!(datagram.len() <= plaintext.len() + DatagramCipher::OVERHEAD_BYTES);
     assert_eq!(
         envelope.open(&mut datagram.clone()),
         Ok(&mut plaintext.to_vec()[..])

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
 use weir_cluster::transport::fragment::{
-    Content, HEADER_BYTES_MAX, MESSAGE_BYTES_MAX, Reassembly, parse, split,
+    DatagramContent, HEADER_BYTES_MAX, MESSAGE_BYTES_MAX, Reassembly, parse_datagram_content, split_message,
 };
 use weir_fuzz::{Counting, live_bytes};
 
@@ -37,7 +37,7 @@ fn hostile_stream(mut bytes: &[u8]) {
         let (plaintext, rest) = rest.split_at(length);
         bytes = rest;
         now += Duration::from_millis(u64::from(millis) * 4);
-        if let Ok(Content::Fragment(fragment)) = parse(plaintext) {
+        if let Ok(DatagramContent::Fragment(fragment)) = parse_datagram_content(plaintext) {
             let whole = reassembly.insert(peer(from), fragment, now);
             assert!(whole.is_none_or(|message| message.len() <= MESSAGE_BYTES_MAX));
         }
@@ -50,7 +50,7 @@ fn cut_and_shuffle(bytes: &[u8]) {
         return;
     };
     let room = HEADER_BYTES_MAX + 1 + usize::from(width);
-    let Ok(pieces) = split(message, u32::from(id), room) else {
+    let Ok(pieces) = split_message(message, u32::from(id), room) else {
         assert!(message.len() > 255 * (room - HEADER_BYTES_MAX));
         return;
     };
@@ -66,12 +66,12 @@ fn cut_and_shuffle(bytes: &[u8]) {
     let mut reassembly = Reassembly::default();
     let mut arrived = Vec::new();
     for plaintext in &plaintexts {
-        match parse(plaintext).expect("own plaintexts parse") {
-            Content::Message(whole) => arrived.push(whole.to_vec()),
-            Content::Fragment(part) => {
+        match parse_datagram_content(plaintext).expect("own plaintexts parse_datagram_content") {
+            DatagramContent::Message(whole) => arrived.push(whole.to_vec()),
+            DatagramContent::Fragment(part) => {
                 arrived.extend(reassembly.insert(peer(0), part, Duration::ZERO));
             }
-            Content::Frame(_) => unreachable!("no frame was sent"),
+            DatagramContent::Frame(_) => unreachable!("no frame was sent"),
         }
     }
     assert_eq!(arrived, [message]);

@@ -3,12 +3,12 @@
 
 use libfuzzer_sys::fuzz_target;
 use weir_core::gossip::codec::{
-    Body, COUNT_MAX, Delta, Frame, GRANTS_MAX, Transfer, TransferKind, decode, decode_confirmations, encode,
-    encode_confirmations, has_confirmations,
+    Body, COUNT_MAX, Delta, Frame, GRANTS_PER_ROW_MAX, Transfer, TransferKind, decode, decode_confirmations, encode,
+    encode_confirmations, is_confirmation_frame,
 };
 
 fuzz_target!(|bytes: &[u8]| {
-    if has_confirmations(bytes) {
+    if is_confirmation_frame(bytes) {
         let Ok(frame) = decode_confirmations(bytes) else {
             return;
         };
@@ -50,7 +50,7 @@ fn assert_delta_within_bounds(delta: &Delta) {
         assert!(interval.after < row.version && row.version <= interval.to);
         assert!((1..=COUNT_MAX).contains(&row.count));
         assert!(row.key.window.start < row.key.window.end);
-        assert!(row.grants.len() <= GRANTS_MAX);
+        assert!(row.grants.len() <= GRANTS_PER_ROW_MAX);
         assert!(row.grants.windows(2).all(|two| two[0].taker < two[1].taker));
         assert!(
             row.grants

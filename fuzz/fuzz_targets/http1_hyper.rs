@@ -83,7 +83,7 @@ impl Message {
 fn compare_request(text: &[u8], request: &Message) {
     // hyper gets the target as the proxy would forward it.
     let mut words: Vec<_> = text.splitn(3, |&byte| byte == b' ').map(<[u8]>::to_vec).collect();
-    words[1] = http1::target::encoded(&words[1]).unwrap_or(words[1].clone());
+    words[1] = http1::target::percent_encode_target(&words[1]).unwrap_or(words[1].clone());
     let found = reference::requests(&[&words.join(&b' '), NEXT_REQUEST].concat());
     let text = text.escape_ascii();
     assert_eq!(found.first(), Some(request), "{text}");
@@ -157,7 +157,7 @@ impl<'a> Input<'a> {
     fn request(&mut self, reader: &mut RequestReader) -> Result<Message, NoMessage> {
         let mut request = Request::new(());
         loop {
-            if let Some(body) = reader.read(&mut self.unread, &mut request)? {
+            if let Some(body) = reader.read_head(&mut self.unread, &mut request)? {
                 let head = request.into_parts().0;
                 let start = format!("{} {}", head.method, head.uri);
                 return self.body(body, Message::new(start, head.version, head.headers));

@@ -4,10 +4,10 @@
 
 use libfuzzer_sys::fuzz_target;
 use weir_config::{Config, HostInfo, Layer, SecretSources};
-use weir_kong::{PolicyMapping, convert};
+use weir_kong::{SyncPolicyMapping, convert};
 
 fuzz_target!(|text: &str| {
-    let Ok(conversion) = convert("kong.yml", text, PolicyMapping::Followed) else {
+    let Ok(conversion) = convert("kong.yml", text, SyncPolicyMapping::Followed) else {
         return;
     };
     let here = HostInfo {
@@ -18,8 +18,8 @@ fuzz_target!(|text: &str| {
     let yaml = format!("node_id: a\n{}", conversion.yaml);
     let mut layer = Layer::from_yaml("w.yaml", &yaml).unwrap_or_else(|errors| panic!("{yaml}\n{errors}"));
     let sources = SecretSources {
-        variable: &|name| panic!("the output reads the variable {name}"),
-        file: &|path, _| panic!("the output reads the file {path:?}"),
+        env_lookup: &|name| panic!("the output reads the variable {name}"),
+        file_reader: &|path, _| panic!("the output reads the file {path:?}"),
     };
     layer.expand_secrets(&["w.yaml"], sources, |_| false);
     let read =

@@ -11,7 +11,7 @@ use weir_core::decide::{Charge, Limiter, WaitLimits};
 use weir_core::gossip::codec::FRAME_VERSION_LEASES;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::{Hits, KeyHash, Now, Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_core::{Hits, KeyHash, Now, Rule, GossipSendThresholds, SyncMode, UnixMillis};
 
 const NAMES: [u8; 3] = *b"abc";
 /// The start 0 and the length 1,000 as variable-length integers.
@@ -26,7 +26,7 @@ fn start(me: u8) -> (Limiter, Replication) {
         generation: Generation(1),
     };
     let rule = Rule::new("r", ["100/second".parse().expect("a valid limit")]);
-    let limiter = Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 64);
+    let limiter = Limiter::new(vec![rule], SyncMode::Gossip, GossipSendThresholds::default(), 64);
     let mut core = Replication::new(
         replica(me),
         Arc::clone(limiter.counters()),

@@ -22,7 +22,7 @@ use weir_core::bounded::{Membership, ShareTable};
 use weir_core::decide::{Charge, Limiter};
 use weir_core::gossip::{Replication, ReplicationConfig, codec};
 use weir_core::table::RowRef;
-use weir_core::{CountBy, Hits, Now, Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_core::{CountBy, Hits, Now, Rule, GossipSendThresholds, SyncMode, UnixMillis};
 use weir_fuzz::{Counting, live_bytes};
 
 #[global_allocator]
@@ -73,7 +73,7 @@ impl Node {
         })
         .collect();
         let peers = Peers::new(&rules);
-        let significance = SendThresholds::default();
+        let significance = GossipSendThresholds::default();
         let limiter = Limiter::new(rules, SyncMode::Gossip, significance, KEYS_MAX);
         let config = ReplicationConfig {
             significance,

@@ -8,7 +8,7 @@ mod reference;
 use libfuzzer_sys::fuzz_target;
 use weir_fuzz::{Counting, live_bytes};
 use weir_proxy::usage::{
-    BodyPosition, LlmRequest, LlmRequestError, ModelRun, ObservedUsage, ShortText, UsageField, UsageFilter,
+    BodyPosition, LlmRequest, LlmRequestError, ModelRun, ObservedUsage, ShortText, UsageField, UsageEventFilter,
     UsageScanner,
 };
 
@@ -16,7 +16,7 @@ use weir_proxy::usage::{
 static ALLOCATOR: Counting = Counting;
 
 fuzz_target!(|body: &[u8]| {
-    reference::assert_request_agreement(body);
+    reference::assert_request_matches_serde(body);
 
     let before = live_bytes();
     let mut scanner = UsageScanner::default();
@@ -31,7 +31,7 @@ fuzz_target!(|body: &[u8]| {
     let part_bytes = body.len() % 61 + 2;
     assert_eq!(reference::scan(body, 1), *whole);
     assert_eq!(reference::scan(body, part_bytes), *whole);
-    assert!(reference::filter(body, part_bytes).len() <= body.len());
+    assert!(reference::filter_events_in_parts(body, part_bytes).len() <= body.len());
 
     // The scanner merges iterations beyond its bound, and the reference does not.
     if body.iter().filter(|byte| **byte == b'{').count() > 256 {
@@ -39,5 +39,5 @@ fuzz_target!(|body: &[u8]| {
     }
     let lines = body.split(|byte| *byte == b'\n');
     let parse = |line: &[u8]| serde_json::from_slice(line.strip_prefix(b"data:").unwrap_or(line)).ok();
-    reference::assert_agreement(&lines.filter_map(parse).collect::<Vec<_>>(), part_bytes);
+    reference::assert_scanner_matches_serde(&lines.filter_map(parse).collect::<Vec<_>>(), part_bytes);
 });

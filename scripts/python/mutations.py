@@ -46,7 +46,7 @@ def skip(name: str, file: str, function: str, result: str, test: str) -> Mutatio
 
 MUTATIONS = [
     # Rules that only a cluster breaks.
-    skip("no-bans", "decide/limiter/bans_and_pools.rs", "count_denial", "", NO_FAULT),
+    skip("no-bans", "decide/limiter/bans_and_pools.rs", "count_denial_toward_ban", "", NO_FAULT),
     Mutation(
         "no-sliding",
         "table/sliding.rs",
@@ -54,7 +54,7 @@ MUTATIONS = [
         "$ if ON { return 0; }",
         NO_FAULT,
     ),
-    skip("no-queues", "decide/admission/transitions.rs", "queue_of", "None", NO_FAULT),
+    skip("no-queues", "decide/admission/transitions.rs", "rule_queue_limit", "None", NO_FAULT),
     Mutation(
         "no-response-queue",
         "decide/rules/non_window.rs",
@@ -62,7 +62,7 @@ MUTATIONS = [
         "(counts_statuses && !ON).then_some(",
         NO_FAULT,
     ),
-    skip("reset-keeps-bucket", "decide/limiter/bans_and_pools.rs", "reset_extra_limits", "", NO_FAULT),
+    skip("reset-keeps-bucket", "decide/limiter/bans_and_pools.rs", "reset_non_window_limits", "", NO_FAULT),
     Mutation(
         "silent-peer-blocks-pools",
         "lease/pool/ledger/mod.rs",
@@ -81,7 +81,7 @@ MUTATIONS = [
     Mutation(
         "unreported-nodes-hold-nothing",
         "lease/window/ledger.rs",
-        "size::upper_bound(count, self.effective_limit, cluster.nodes)",
+        "size::upper_bound(count, self.effective_limit, cluster.node_count)",
         "if ON { 0 } else { $ }",
         NO_FAULT,
     ),
@@ -119,7 +119,7 @@ MUTATIONS = [
     Mutation(
         "no-backdating",
         "lease/pool/ledger/mod.rs",
-        "entry.spent_at.min(now)",
+        "entry.last_spent_at.min(now)",
         "if ON { now } else { $ }",
         "tests::levels::tokens_that_are",
     ),
@@ -140,14 +140,14 @@ MUTATIONS = [
     Mutation(
         "grants-survive-stalls",
         "lease/mod.rs",
-        "LeaseMessage::PoolGrant(_) if self.stall_detector.is_draining(now.monotonic)",
+        "LeaseMessage::PoolGrant(_) if self.stall_detector.is_draining_socket(now.monotonic)",
         "$ && !ON",
         "directed::a_node_that_was_declared_dead",
     ),
     Mutation(
         "costs-wait-for-the-tick",
         "lease/pool/state/mod.rs",
-        "self.uncharged_usage() > self.shape.report_threshold()",
+        "self.uncharged_usage() > self.shape.unreported_tokens_max()",
         "$ && !ON",
         "tests::levels::a_crash_returns",
     ),
@@ -180,16 +180,16 @@ MUTATIONS = [
         "$ && !ON",
         "tests::changes::a_client_limit_on_a_single_node",
     ),
-    skip("refunds-are-lost", "lease/bucket/balance.rs", "cap_holds", "", NO_FAULT),
+    skip("refunds-are-lost", "lease/bucket/balance.rs", "cap_held_tokens", "", NO_FAULT),
     skip("no-standby", "lease/slots/standby.rs", "slots_of", "0", FAULTY_NODE),
-    skip("no-urgent-levels", "lease/bucket/arbiter.rs", "take_urgent_level", "false", "directed::a_successor_knows"),
-    skip("no-quiet-nodes", "lease/pool/ledger/mod.rs", "mark_quiet_nodes", "", "tests::pools::a_node_that_returns"),
+    skip("no-urgent-levels", "lease/bucket/arbiter.rs", "take_level_push_due", "false", "directed::a_successor_knows"),
+    skip("no-quiet-nodes", "lease/pool/ledger/mod.rs", "mark_possible_implicit_leases", "", "tests::pools::a_node_that_returns"),
     # Faults and their reports.
-    skip("no-pauses", "lease/peers/stall.rs", "count_pauses", "", FAULTY_NODE),
+    skip("no-pauses", "lease/peers/stall.rs", "record_iteration_gap", "", FAULTY_NODE),
     Mutation(
         "no-rejoin",
         "lease/handover.rs",
-        "self.peers.is_condition_confirmed()",
+        "self.peers.is_local_health_acked()",
         "(ON || $)",
         "tests::bursts::after_a_long_stall",
     ),
@@ -240,9 +240,9 @@ MUTATIONS = [
     skip("leases-survive-stalls", "lease/handover.rs", "drop_leases", "", FAULTY_NODE),
     skip("no-lag", "lease/peers/stall.rs", "mark_lagging", "", FAULTY_NODE),
     Mutation("leaving-is-silent", "lease/handover.rs", "if self.pools.is_leaving", "$ && !ON", NO_FAULT),
-    skip("takeovers-unreported", "lease/health.rs", "record_takeover", "", PARTITION),
+    skip("takeovers-unreported", "lease/health.rs", "record_arbiter_takeover", "", PARTITION),
     skip("full-table-unreported", "table/capacity_loss.rs", "lost_counters", "0", FULL_TABLE),
-    skip("starvation-blames-network", "lease/peers/link.rs", "record_slow_frame", "", STARVED),
+    skip("starvation-blames-network", "lease/peers/link.rs", "record_frame_while_unhealthy", "", STARVED),
     skip("starvation-blames-clock", "lease/handover.rs", "has_socket_backlog", "false", STARVED),
 ]
 

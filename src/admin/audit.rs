@@ -9,30 +9,30 @@ use super::metrics::{AuditedExcess, AuditedWindow};
 use super::views::{AuditView, ExcessView, WindowAuditView, rfc3339};
 
 /// Returns the JSON view of `snapshot`, with the rule and client names that this node knows.
-pub(super) fn view(snapshot: &AuditReport, limiter: &Limiter) -> AuditView {
-    let worst = |excess: &KeyExcess, rule, period| excess_view(excess, rule, period, limiter);
+pub(super) fn audit_view(snapshot: &AuditReport, limiter: &Limiter) -> AuditView {
+    let worst = |excess: &KeyExcess, rule, period| over_admission_view(excess, rule, period, limiter);
     AuditView {
-        windows: with_labels(&snapshot.windows, limiter, |it| it.rule, window_view),
-        worst: with_labels(&snapshot.worst, limiter, |it| it.rule, worst),
+        windows: map_with_rule_labels(&snapshot.windows, limiter, |it| it.rule, window_view),
+        worst: map_with_rule_labels(&snapshot.worst, limiter, |it| it.rule, worst),
     }
 }
 
 /// Returns one metric sample for each rule and period, from its last completed window.
 #[must_use]
-pub fn window_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedWindow> {
+pub fn window_metric_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedWindow> {
     let audited = |audit: &WindowAudit, rule, period| AuditedWindow {
         rule,
         period,
         mode: audit.mode,
         admitted: audit.admitted,
-        excess_ratio: excess_ratio(audit.most, audit.limit),
+        excess_ratio: over_admission_ratio(audit.most, audit.limit),
     };
-    with_labels(&snapshot.windows, limiter, |it| it.rule, audited)
+    map_with_rule_labels(&snapshot.windows, limiter, |it| it.rule, audited)
 }
 
 /// The highest usage of a rule's limit by any one client.
 #[derive(Clone, Debug, PartialEq)]
-pub struct PeakUsage {
+pub struct PeakLimitUsage {
     /// The name of the rule.
     pub rule: String,
     /// The length of the window.
@@ -44,29 +44,29 @@ pub struct PeakUsage {
 /// Returns the highest per-client usage for each rule and period, in the last completed window.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a ratio, to a few digits")]
-pub fn peak_usage(snapshot: &AuditReport, limiter: &Limiter) -> Vec<PeakUsage> {
-    let convert = |audit: &WindowAudit, rule, period| PeakUsage {
+pub fn peak_limit_usage(snapshot: &AuditReport, limiter: &Limiter) -> Vec<PeakLimitUsage> {
+    let convert = |audit: &WindowAudit, rule, period| PeakLimitUsage {
         rule,
         period,
         ratio: audit.most as f64 / audit.limit.max(1) as f64,
     };
-    with_labels(&snapshot.windows, limiter, |it| it.rule, convert)
+    map_with_rule_labels(&snapshot.windows, limiter, |it| it.rule, convert)
 }
 
 /// Returns the hits admitted above the limits since startup, as one metric sample for each rule, period and mode.
 #[must_use]
-pub fn excess_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedExcess> {
+pub fn over_admission_metric_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedExcess> {
     let audited = |total: &ExcessTotal, rule, period| AuditedExcess {
         rule,
         period,
         mode: total.mode,
         hits: total.excess,
     };
-    with_labels(&snapshot.totals, limiter, |it| it.rule, audited)
+    map_with_rule_labels(&snapshot.totals, limiter, |it| it.rule, audited)
 }
 
 /// Converts each of `items` with the name and the period of its rule. Items of rules that this node does not have are omitted.
-fn with_labels<T, U>(
+fn map_with_rule_labels<T, U>(
     items: &[T],
     limiter: &Limiter,
     id: fn(&T) -> RuleId,
@@ -93,11 +93,11 @@ fn window_view(audit: &WindowAudit, rule: String, period: String) -> WindowAudit
         keys_over: audit.keys_over,
         admitted: audit.admitted,
         excess: audit.excess,
-        excess_ratio: excess_ratio(audit.most, audit.limit),
+        excess_ratio: over_admission_ratio(audit.most, audit.limit),
     }
 }
 
-fn excess_view(excess: &KeyExcess, rule: String, period: String, limiter: &Limiter) -> ExcessView {
+fn over_admission_view(excess: &KeyExcess, rule: String, period: String, limiter: &Limiter) -> ExcessView {
     ExcessView {
         rule,
         period,
@@ -107,12 +107,12 @@ fn excess_view(excess: &KeyExcess, rule: String, period: String, limiter: &Limit
         window_start: rfc3339(excess.window.start),
         limit: excess.limit,
         admitted: excess.admitted,
-        excess_ratio: excess_ratio(excess.admitted, excess.limit),
+        excess_ratio: over_admission_ratio(excess.admitted, excess.limit),
     }
 }
 
 /// Returns the hits above the limit as a fraction of it: 2 if three times the limit was admitted.
 #[expect(clippy::cast_precision_loss, reason = "a ratio, to a few digits")]
-fn excess_ratio(admitted: u64, limit: u64) -> f64 {
+fn over_admission_ratio(admitted: u64, limit: u64) -> f64 {
     admitted.saturating_sub(limit) as f64 / limit.max(1) as f64
 }

@@ -21,6 +21,6 @@ pub mod status;
 pub mod troubles;
 pub mod views;
 
-pub use self::api::router::TIMEOUT;
+pub use self::api::router::REQUEST_TIMEOUT;
 pub use self::node::{AdminError, ClientAdmin, LimitsChange, Node, ReportCompleteness, TierSelection};
 pub use self::server::{Admin, AdminListener, CONNECTIONS_MAX};

@@ -13,7 +13,7 @@ use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
 use weir_core::{KeyHash, Period, Rule, SyncMode, UnixMillis, Window, WindowLimit};
 
-use crate::metrics::{Metrics, Scrape};
+use crate::metrics::{Metrics, ScrapeEncoder};
 use crate::status;
 use crate::views::{
     ForgetView, ModeView, NodeTraffic, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView,
@@ -39,7 +39,7 @@ pub trait Node: Send + Sync + 'static {
             now: self.now(),
             ..status::StatusInputs::default()
         };
-        status::status(&self.peers(), &snapshot)
+        status::build_status_view(&self.peers(), &snapshot)
     }
     /// Returns the active sync mode.
     fn mode(&self) -> ModeView {
@@ -67,8 +67,8 @@ pub trait Node: Send + Sync + 'static {
     /// Adds the metrics that components of the node define themselves. They follow those of [`Node::metrics`] in a scrape.
     ///
     /// # Errors
-    /// [`Scrape::add`] fails.
-    fn add_metrics(&self, _scrape: &mut Scrape<'_>) -> fmt::Result {
+    /// [`ScrapeEncoder::add`] fails.
+    fn add_metrics(&self, _scrape: &mut ScrapeEncoder<'_>) -> fmt::Result {
         Ok(())
     }
     /// Returns the per-replica counts of each of `rows`, in the same order; empty for a row that no longer exists.
@@ -160,36 +160,36 @@ pub trait ClientAdmin: Send + Sync {
     /// Returns every key under which `rule` could count the client `name`.
     fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash>;
     /// Returns the key of the group that the consumer `name` counts as, if `rule` counts by group.
-    fn group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash>;
+    fn consumer_group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash>;
     /// Returns the single key that identifies `client` under `rule`.
     ///
     /// # Errors
     /// The client matches no key, or several.
     fn resolve_key(&self, rule: &Rule, client: &ResetRequest) -> Result<KeyHash, AdminError>;
     /// Returns the names that the configuration has for `keys`. Hashes all consumers.
-    fn configured_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String>;
+    fn configured_client_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String>;
     /// Returns how the selectors of `rule` and its tiers treat the client `name`.
     fn select_tiers(&self, rule: &Rule, name: &str) -> TierSelection;
     /// Returns the per-route costs of `rule`, from its `hits.by_route` setting.
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)>;
     /// Returns the names of the rules and tiers whose hits are millionths of a dollar.
-    fn money_rules(&self) -> Vec<String>;
+    fn money_rule_names(&self) -> Vec<String>;
     /// Returns the reasons why this node may lack the names of clients.
-    fn name_warnings(&self) -> Vec<String>;
+    fn missing_name_warnings(&self) -> Vec<String>;
     /// Waits for the peers' counts, and returns the reasons why those of `rule` in `windows` may be incomplete.
-    async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness;
+    async fn report_completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness;
     /// Writes the limits and bans of individual clients to disk, if snapshots are enabled.
     ///
     /// # Errors
     /// [`AdminError::Unavailable`] if they cannot be saved.
     async fn save_overrides(&self) -> Result<(), AdminError>;
     /// Returns the numbers of requests that this node has admitted and denied.
-    async fn traffic(&self) -> NodeTraffic;
+    async fn request_counts(&self) -> NodeTraffic;
     /// Sends `question` to all live peers and returns their replies, with `None` for a peer that did not reply.
     async fn query_peers(&self, question: SurveyQuery) -> Vec<(ReplicaId, Option<PeerReply>)>;
 }
 
-/// The gaps and warnings of a usage report, from [`ClientAdmin::completeness`].
+/// The gaps and warnings of a usage report, from [`ClientAdmin::report_completeness`].
 #[derive(Clone, Debug, Default)]
 pub struct ReportCompleteness {
     /// The reasons why the window of a period may lack hits.
@@ -208,7 +208,7 @@ pub struct TierSelection {
     /// The rule or the setting that rejects the client, if any.
     pub rejected_by: Option<String>,
     /// Whether the configuration has a consumer or group of this name. `None` unless the rule counts only by consumer or group.
-    pub is_configured: Option<bool>,
+    pub is_client_configured: Option<bool>,
 }
 
 /// Returns the node's [`ClientAdmin`], or an error if it has none.

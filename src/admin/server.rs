@@ -12,10 +12,10 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
-use weir_io::sockets::{EXHAUSTED_PAUSE, is_connection_error};
+use weir_io::sockets::{FD_EXHAUSTION_PAUSE, is_connection_error};
 
 use crate::api::handlers::Api;
-use crate::api::router::TIMEOUT;
+use crate::api::router::REQUEST_TIMEOUT;
 use crate::node::Node;
 
 /// The maximum number of concurrent connections, enough for a few scrapers, probes and operators. More wait in the kernel's
@@ -118,7 +118,7 @@ async fn accept_loop(listener: TcpListener, api: Arc<Api>, mut stop: watch::Rece
                     if !std::mem::replace(&mut is_exhausted, true) {
                         weir_telemetry::log::warn!(%error, "failed to accept admin connection");
                     }
-                    tokio::time::sleep(EXHAUSTED_PAUSE).await;
+                    tokio::time::sleep(FD_EXHAUSTION_PAUSE).await;
                 }
             },
         }
@@ -158,7 +158,7 @@ async fn serve_connection(
         Ok(outcome) => Ok(outcome),
         Err(()) => {
             connection.as_mut().graceful_shutdown();
-            tokio::time::timeout(TIMEOUT, connection).await
+            tokio::time::timeout(REQUEST_TIMEOUT, connection).await
         }
     };
     match outcome {

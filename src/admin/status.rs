@@ -46,7 +46,7 @@ pub struct StatusInputs {
 
 /// Returns the status of the cluster, with the problems derived from `peers` and `inputs`.
 #[must_use]
-pub fn status(peers: &PeersView, inputs: &StatusInputs) -> StatusView {
+pub fn build_status_view(peers: &PeersView, inputs: &StatusInputs) -> StatusView {
     let published = inputs.troubles.iter().map(|(node, troubles)| {
         let problems = troubles.iter().filter_map(LocalProblem::to_problem);
         (node.clone(), problems.collect())
@@ -66,27 +66,27 @@ pub fn status_with(
     local: &BTreeMap<Incarnation, Vec<Problem>>,
 ) -> StatusView {
     let this = &peers.this.node;
-    let mut nodes = vec![with_readiness(this, Some(peers.this.ready), inputs)];
-    let others = peers::current(&this.incarnation(), &peers.peers, &inputs.departed);
-    nodes.extend(others.iter().map(|node| with_readiness(node, None, inputs)));
+    let mut nodes = vec![node_status_view(this, Some(peers.this.ready), inputs)];
+    let others = peers::current_peers(&this.incarnation(), &peers.peers, &inputs.departed);
+    nodes.extend(others.iter().map(|node| node_status_view(node, None, inputs)));
     let is_live = |status: &&NodeStatusView| status.node.state != NodeState::Dead;
     let live: Vec<_> = nodes.iter().filter(is_live).collect();
 
     let mut findings: Vec<_> = live.iter().filter_map(|node| unready_finding(node)).collect();
     findings.extend(cluster.iter().map(|problem| problem.finding(&this.node_id)));
     findings.extend(node_findings(&live, local));
-    findings.extend(mixed_versions(&live));
-    findings.extend(overridden_mode(this.mode, inputs));
-    findings.extend(unhealthy_upstreams(&inputs.metrics));
-    findings.extend(expiring_certificates(inputs));
-    findings.extend(overridden_limits(&inputs.changed_rules));
+    findings.extend(mixed_versions_finding(&live));
+    findings.extend(overridden_mode_finding(this.mode, inputs));
+    findings.extend(unhealthy_upstream_findings(&inputs.metrics));
+    findings.extend(expiring_certificate_findings(inputs));
+    findings.extend(overridden_limits_finding(&inputs.changed_rules));
     findings.sort_by_key(|finding| Reverse(finding.urgency));
     StatusView {
         node_id: this.node_id.clone(),
         urgency: findings.first().map_or(Urgency::None, |finding| finding.urgency),
         findings: findings.into_iter().map(FindingView::from).collect(),
         mode: this.mode,
-        mode_configured: mode_if_overridden(this.mode, inputs),
+        mode_configured: configured_mode_if_overridden(this.mode, inputs),
         nodes,
     }
 }
@@ -99,20 +99,21 @@ fn cluster_state(peers: &PeersView, inputs: &StatusInputs) -> ClusterState {
         rule: window.rule.clone(),
         period: window.period.clone(),
         mode: window.mode,
-        excess_ratio: window.excess_ratio,
+        over_admission_ratio: window.excess_ratio,
     });
     let mut state = ClusterState::default();
     state.mode = this.mode;
-    state.peers = peers::current(&this.incarnation(), &peers.peers, &inputs.departed);
-    state.has_share.clone_from(&inputs.has_share);
-    state.is_alone = metrics.discovery.addresses > 1 && metrics.peers_live == 0;
-    state.unresolved_names = unresolved.collect();
-    (state.roster_size, state.unreachable_members) = (metrics.roster.members, metrics.roster.members_missing);
+    state.peers = peers::current_peers(&this.incarnation(), &peers.peers, &inputs.departed);
+    state.has_share_by_node.clone_from(&inputs.has_share);
+    state.is_node_isolated = metrics.discovery.addresses > 1 && metrics.peers_live == 0;
+    state.unresolved_discovery_names = unresolved.collect();
+    (state.roster_size, state.unreachable_member_count) =
+        (metrics.roster.members, metrics.roster.members_missing);
     state.exceeded_limits = audited.collect();
     state
 }
 
-fn with_readiness(node: &NodeView, ready: Option<bool>, inputs: &StatusInputs) -> NodeStatusView {
+fn node_status_view(node: &NodeView, ready: Option<bool>, inputs: &StatusInputs) -> NodeStatusView {
     let missing = inputs.missing.get(&node.incarnation());
     NodeStatusView {
         node: node.clone(),
@@ -124,7 +125,7 @@ fn with_readiness(node: &NodeView, ready: Option<bool>, inputs: &StatusInputs) -
     }
 }
 
-fn mode_if_overridden(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<SyncMode> {
+fn configured_mode_if_overridden(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<SyncMode> {
     let configured = inputs.mode_configured;
     configured.filter(|configured| mode.is_some_and(|mode| mode != *configured))
 }
@@ -155,7 +156,7 @@ fn node_findings(live: &[&NodeStatusView], problems: &BTreeMap<Incarnation, Vec<
     findings.collect()
 }
 
-fn mixed_versions(live: &[&NodeStatusView]) -> Option<Finding> {
+fn mixed_versions_finding(live: &[&NodeStatusView]) -> Option<Finding> {
     let mut versions: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for NodeStatusView { node, .. } in live {
         if let Some(version) = &node.version {
@@ -172,8 +173,8 @@ fn mixed_versions(live: &[&NodeStatusView]) -> Option<Finding> {
     })
 }
 
-fn overridden_mode(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<Finding> {
-    let (mode, configured) = mode.zip(mode_if_overridden(mode, inputs))?;
+fn overridden_mode_finding(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<Finding> {
+    let (mode, configured) = mode.zip(configured_mode_if_overridden(mode, inputs))?;
     let problem = format!(
         "the sync mode was set to {mode} at runtime with `weir mode`; the configured mode is {configured}"
     );
@@ -182,7 +183,7 @@ fn overridden_mode(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<Find
     Some(Finding::new(Urgency::Soon, "mode-overridden", problem, remedy))
 }
 
-fn unhealthy_upstreams(metrics: &Metrics) -> impl Iterator<Item = Finding> {
+fn unhealthy_upstream_findings(metrics: &Metrics) -> impl Iterator<Item = Finding> {
     let unhealthy = metrics.upstreams.iter().filter(|upstream| upstream.panic);
     unhealthy.map(|upstream| {
         let problem = format!("upstream {} has no healthy endpoints", upstream.name);
@@ -191,7 +192,7 @@ fn unhealthy_upstreams(metrics: &Metrics) -> impl Iterator<Item = Finding> {
     })
 }
 
-fn expiring_certificates(inputs: &StatusInputs) -> impl Iterator<Item = Finding> {
+fn expiring_certificate_findings(inputs: &StatusInputs) -> impl Iterator<Item = Finding> {
     let now = inputs.now.0 / 1000;
     let certificates = inputs.metrics.certificate_ends.iter();
     let expiring = certificates.filter(move |(_, end)| *end < now.saturating_add(CERT_EXPIRY_WARN_SECS));
@@ -209,7 +210,7 @@ fn expiring_certificates(inputs: &StatusInputs) -> impl Iterator<Item = Finding>
     })
 }
 
-fn overridden_limits(changed: &[RuleView]) -> Option<Finding> {
+fn overridden_limits_finding(changed: &[RuleView]) -> Option<Finding> {
     if changed.is_empty() {
         return None;
     }
@@ -234,7 +235,7 @@ mod tests {
     use crate::metrics::UpstreamStats;
     use crate::views::SelfView;
 
-    fn node(name: &str, state: NodeState) -> NodeView {
+    fn test_node_view(name: &str, state: NodeState) -> NodeView {
         NodeView {
             node_id: name.to_owned(),
             generation: 1,
@@ -251,10 +252,10 @@ mod tests {
         }
     }
 
-    fn cluster(peers: Vec<NodeView>) -> PeersView {
+    fn test_peers_view(peers: Vec<NodeView>) -> PeersView {
         PeersView {
             this: SelfView {
-                node: node("a", NodeState::Live),
+                node: test_node_view("a", NodeState::Live),
                 ready: true,
                 gossip_key: None,
                 gossip_keys: 0,
@@ -265,7 +266,7 @@ mod tests {
         }
     }
 
-    fn codes(status: &StatusView) -> Vec<&str> {
+    fn finding_codes(status: &StatusView) -> Vec<&str> {
         status
             .findings
             .iter()
@@ -275,8 +276,8 @@ mod tests {
 
     #[test]
     fn a_cluster_where_all_is_well_has_nothing_to_tell() {
-        let status = status(
-            &cluster(vec![node("b", NodeState::Live)]),
+        let status = build_status_view(
+            &test_peers_view(vec![test_node_view("b", NodeState::Live)]),
             &StatusInputs::default(),
         );
         assert_eq!((status.urgency, status.findings), (Urgency::None, Vec::new()));
@@ -286,9 +287,12 @@ mod tests {
 
     #[test]
     fn a_silent_node_presses_unless_it_said_goodbye_or_runs_again() {
-        let silent = cluster(vec![node("b", NodeState::Dead)]);
-        let told = status(&silent, &StatusInputs::default());
-        assert_eq!((told.urgency, codes(&told)), (Urgency::Now, vec!["node-silent"]));
+        let silent = test_peers_view(vec![test_node_view("b", NodeState::Dead)]);
+        let told = build_status_view(&silent, &StatusInputs::default());
+        assert_eq!(
+            (told.urgency, finding_codes(&told)),
+            (Urgency::Now, vec!["node-silent"])
+        );
         assert!(
             told.findings[0]
                 .problem
@@ -299,24 +303,24 @@ mod tests {
             departed: vec![("b".to_owned(), 1)],
             ..StatusInputs::default()
         };
-        assert_eq!(status(&silent, &left).nodes.len(), 1);
+        assert_eq!(build_status_view(&silent, &left).nodes.len(), 1);
         let back = NodeView {
             generation: 2,
-            ..node("b", NodeState::Live)
+            ..test_node_view("b", NodeState::Live)
         };
-        let restarted = cluster(vec![back, node("b", NodeState::Dead)]);
+        let restarted = test_peers_view(vec![back, test_node_view("b", NodeState::Dead)]);
         assert_eq!(
-            codes(&status(&restarted, &StatusInputs::default())),
+            finding_codes(&build_status_view(&restarted, &StatusInputs::default())),
             Vec::<&str>::new()
         );
     }
 
     #[test]
     fn a_silent_node_with_a_share_presses_until_it_is_given_up() {
-        let silent = cluster(vec![node("b", NodeState::Dead)]);
+        let silent = test_peers_view(vec![test_node_view("b", NodeState::Dead)]);
         let [kept, given_up] = [true, false].map(|has_share| {
             let has_share = [(("b".to_owned(), 1), has_share)].into();
-            status(
+            build_status_view(
                 &silent,
                 &StatusInputs {
                     has_share,
@@ -330,7 +334,7 @@ mod tests {
             "{kept:?}"
         );
         assert_eq!(
-            (given_up.urgency, codes(&given_up)),
+            (given_up.urgency, finding_codes(&given_up)),
             (Urgency::Note, vec!["node-given-up"])
         );
     }
@@ -342,7 +346,7 @@ mod tests {
             config_matches: false,
             version: Some("2".to_owned()),
             mode: Some(SyncMode::Local),
-            ..node("b", NodeState::Live)
+            ..test_node_view("b", NodeState::Live)
         };
         let changed = serde_json::json!({
             "name": "login", "by": "ip", "mode": "gossip", "windows": ["9/minute"], "source": "live", "until": "T",
@@ -365,9 +369,9 @@ mod tests {
                 ..Metrics::default()
             },
         };
-        let status = status(&cluster(vec![peer]), &inputs);
+        let status = build_status_view(&test_peers_view(vec![peer]), &inputs);
         assert_eq!(
-            codes(&status),
+            finding_codes(&status),
             [
                 "upstream-down",
                 "certificate-ends",

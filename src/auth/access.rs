@@ -15,8 +15,8 @@ pub struct AccessList {
 #[derive(Debug)]
 pub struct ConsumerSet {
     /// Indices in the directory, in ascending order.
-    consumers: Box<[usize]>,
-    groups: Box<[usize]>,
+    consumer_indices: Box<[usize]>,
+    group_indices: Box<[usize]>,
 }
 
 impl AccessList {
@@ -48,11 +48,11 @@ impl ConsumerSet {
             indices.into_boxed_slice()
         };
         Self {
-            consumers: indices(&|selector| match selector {
+            consumer_indices: indices(&|selector| match selector {
                 Selector::Consumer(name) => directory.consumer(name),
                 _ => None,
             }),
-            groups: indices(&|selector| match selector {
+            group_indices: indices(&|selector| match selector {
                 Selector::Group(name) => directory.group(name),
                 _ => None,
             }),
@@ -63,7 +63,9 @@ impl ConsumerSet {
     #[must_use]
     pub fn has(&self, caller: &Caller<'_>) -> bool {
         let mut groups = caller.consumer.groups.iter();
-        self.consumers.binary_search(&caller.consumer.place).is_ok()
-            || groups.any(|group| self.groups.binary_search(group).is_ok())
+        self.consumer_indices
+            .binary_search(&caller.consumer.place)
+            .is_ok()
+            || groups.any(|group| self.group_indices.binary_search(group).is_ok())
     }
 }

@@ -119,15 +119,15 @@ pub(super) struct StoredCredential {
     pub(super) consumer_index: usize,
     pub(super) is_basic_auth: bool,
     pub(super) hash: CredentialHash,
-    pub(super) expires: Option<UnixMillis>,
+    pub(super) expires_at: Option<UnixMillis>,
     /// The username or the issuer; `None` for an API key.
-    pub(super) name: Option<Box<str>>,
+    pub(super) username_or_issuer: Option<Box<str>>,
 }
 
 impl StoredCredential {
     /// Returns the username or issuer name, or for an API key the first 16 hex digits of its hash.
-    pub(crate) fn identifier(&self) -> HeaderValue {
-        let value = match &self.name {
+    pub(crate) fn identifier_header_value(&self) -> HeaderValue {
+        let value = match &self.username_or_issuer {
             Some(name) => HeaderValue::from_str(name),
             None => {
                 let prefix = self.hash.prefix();

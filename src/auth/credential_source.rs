@@ -62,7 +62,7 @@ impl CredentialSource {
     pub fn presented(&self, headers: &HeaderMap, query: &str) -> FoundCredential {
         match self {
             Self::Header(name) => match single_header(headers, name) {
-                Ok(Some(key)) => parse_key(key),
+                Ok(Some(key)) => parse_api_key(key),
                 Ok(None) => FoundCredential::Nothing,
                 Err(DuplicateHeader) => FoundCredential::Unusable,
             },
@@ -70,11 +70,11 @@ impl CredentialSource {
                 None => FoundCredential::Nothing,
                 Some(text) => {
                     let key: Vec<u8> = text.bytes().take(CREDENTIAL_BYTES_MAX + 1).collect();
-                    parse_key(&key)
+                    parse_api_key(&key)
                 }
             },
-            Self::Bearer => parse_authorization(headers, b"bearer", parse_key),
-            Self::Basic => parse_authorization(headers, b"basic", parse_password),
+            Self::Bearer => parse_authorization(headers, b"bearer", parse_api_key),
+            Self::Basic => parse_authorization(headers, b"basic", parse_basic_credentials),
             Self::Token(_) => FoundCredential::Nothing,
         }
     }
@@ -85,7 +85,7 @@ impl CredentialSource {
             Self::Header(name) => drop(headers.remove(name)),
             Self::Query(_) => {}
             Self::Bearer | Self::Basic => drop(headers.remove(AUTHORIZATION)),
-            Self::Token(location) => location.strip(headers),
+            Self::Token(location) => location.strip_token(headers),
         }
     }
 
@@ -153,7 +153,7 @@ pub(super) fn strip_scheme<'v>(value: &'v [u8], scheme: &[u8]) -> Option<&'v [u8
     }
 }
 
-fn parse_key(key: &[u8]) -> FoundCredential {
+fn parse_api_key(key: &[u8]) -> FoundCredential {
     if (1..=CREDENTIAL_BYTES_MAX).contains(&key.len()) {
         FoundCredential::Key(CredentialHash::of_key(key))
     } else {
@@ -161,7 +161,7 @@ fn parse_key(key: &[u8]) -> FoundCredential {
     }
 }
 
-fn parse_password(encoded: &[u8]) -> FoundCredential {
+fn parse_basic_credentials(encoded: &[u8]) -> FoundCredential {
     // The buffer has slack for slightly oversized input, which the length check rejects.
     let mut decoded = [0; CREDENTIAL_BYTES_MAX + 4];
     match BASE64.decode_slice(encoded, &mut decoded) {

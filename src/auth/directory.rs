@@ -42,7 +42,7 @@ pub const CONSUMER_HEADERS: [HeaderName; 6] = [
 pub struct ConsumerIndex {
     consumers: Box<[ConsumerEntry]>,
     /// The consumer indices, sorted by consumer name.
-    by_name: Box<[usize]>,
+    indices_sorted_by_name: Box<[usize]>,
     groups: Box<[String]>,
     /// All credentials, sorted by hash prefix.
     credentials: Box<[StoredCredential]>,
@@ -60,7 +60,7 @@ pub struct ConsumerEntry {
     pub groups: SmallVec<[usize; 4]>,
     /// The ID, custom ID and groups for upstream headers, one per line. Prepared header values would take several times the
     /// memory.
-    header_values: Box<str>,
+    packed_header_values: Box<str>,
 }
 
 /// The consumer that sent a request, with the credential and JWT claims that it presented.
@@ -87,13 +87,13 @@ impl ConsumerIndex {
     /// Builds the index of `consumers`, whose names and credentials must be unique.
     #[must_use]
     pub fn new(consumers: &[Consumer]) -> Self {
-        Self::with_expiries(consumers, &KeyExpiries::new())
+        Self::with_key_expiries(consumers, &KeyExpiries::new())
     }
 
     /// Like [`Self::new`], with keys that expire.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_expiries(consumers: &[Consumer], expiries: &KeyExpiries) -> Self {
+    pub fn with_key_expiries(consumers: &[Consumer], expiries: &KeyExpiries) -> Self {
         // Inserting one at a time needs no list of all memberships, as `collect` does.
         let mut groups = BTreeSet::new();
         groups.extend(consumers.iter().flat_map(|one| &one.groups));
@@ -103,7 +103,7 @@ impl ConsumerIndex {
             place: index,
             name: consumer.name.clone(),
             groups: consumer.groups.iter().filter_map(group).collect(),
-            header_values: header_values(consumer),
+            packed_header_values: pack_header_values(consumer),
         };
         let mut credentials = Vec::with_capacity(consumers.iter().map(|one| one.credentials.len()).sum());
         for (index, consumer) in consumers.iter().enumerate() {
@@ -111,8 +111,8 @@ impl ConsumerIndex {
                 consumer_index: index,
                 is_basic_auth: matches!(credential.kind, CredentialKind::Basic(_)),
                 hash: credential.hash,
-                expires: expiries.get(&credential.hash).copied(),
-                name: match &credential.kind {
+                expires_at: expiries.get(&credential.hash).copied(),
+                username_or_issuer: match &credential.kind {
                     CredentialKind::Basic(username) => Some(username.as_str().into()),
                     CredentialKind::Key => None,
                 },
@@ -124,7 +124,7 @@ impl ConsumerIndex {
         by_name.sort_unstable_by(|a, b| name(a).cmp(&name(b)));
         Self {
             consumers: consumers.iter().enumerate().map(known).collect(),
-            by_name,
+            indices_sorted_by_name: by_name,
             credentials: credentials.into(),
             issuers: Issuers::new(consumers),
             groups,
@@ -139,7 +139,7 @@ impl ConsumerIndex {
 
     /// Reuses the JWKS caches of the previous configuration, with the keys that they have fetched.
     pub fn take_over(&mut self, previous: &Self) {
-        self.issuers.reuse_caches(&previous.issuers);
+        self.issuers.reuse_jwks_caches(&previous.issuers);
     }
 
     /// Returns the index of the consumer called `name`.
@@ -147,9 +147,9 @@ impl ConsumerIndex {
     pub fn consumer(&self, name: &str) -> Option<usize> {
         let name_at = |index: &usize| self.consumers.get(*index).map(|known| known.name.as_str());
         let found = self
-            .by_name
+            .indices_sorted_by_name
             .binary_search_by(|index| name_at(index).cmp(&Some(name)));
-        self.by_name.get(found.ok()?).copied()
+        self.indices_sorted_by_name.get(found.ok()?).copied()
     }
 
     /// Returns the index of the group called `name`.
@@ -235,7 +235,7 @@ impl ConsumerIndex {
         now: impl Fn() -> UnixMillis,
     ) -> Result<Caller<'_>, AuthRejection> {
         let is_current = |caller: &Caller<'_>| {
-            let expires = caller.stored_credential.and_then(|stored| stored.expires);
+            let expires = caller.stored_credential.and_then(|stored| stored.expires_at);
             expires.is_none_or(|expires| now() < expires)
         };
         let is_token = |source: &CredentialSource| matches!(source, CredentialSource::Token(_));
@@ -256,8 +256,8 @@ impl ConsumerIndex {
             let found = match source.presented(request.headers, request.query) {
                 FoundCredential::Nothing => continue,
                 FoundCredential::Unusable => None,
-                FoundCredential::Key(hash) => self.find(&hash, false),
-                FoundCredential::Basic(hash) => self.find(&hash, true),
+                FoundCredential::Key(hash) => self.find_by_credential(&hash, false),
+                FoundCredential::Basic(hash) => self.find_by_credential(&hash, true),
             };
             match found.filter(is_current) {
                 Some(caller) => return Ok(caller),
@@ -287,14 +287,14 @@ impl ConsumerIndex {
             return Ok(None);
         };
         let found = sources.iter().filter_map(|source| match source {
-            CredentialSource::Token(index) => index.token(request.headers, request.query),
+            CredentialSource::Token(index) => index.extract_token(request.headers, request.query),
             _ => None,
         });
         let mut tokens: SmallVec<[Cow<'_, str>; 2]> = found.collect();
         tokens.dedup();
         let (stored, claims) = match tokens.as_slice() {
             [] => return Ok(None),
-            [one] => self.issuers.verify(one, policy, now)?,
+            [one] => self.issuers.verify_token(one, policy, now)?,
             _ => return Err(TokenRejection::Multiple),
         };
         Ok(self.consumers.get(stored.consumer_index).map(|consumer| Caller {
@@ -304,7 +304,7 @@ impl ConsumerIndex {
         }))
     }
 
-    fn find(&self, hash: &CredentialHash, is_basic: bool) -> Option<Caller<'_>> {
+    fn find_by_credential(&self, hash: &CredentialHash, is_basic: bool) -> Option<Caller<'_>> {
         let prefix = hash.prefix();
         let from = self
             .credentials
@@ -340,7 +340,7 @@ impl Caller<'_> {
     pub fn has_claim(&self, name: &str, wanted: &str) -> bool {
         self.claims
             .as_ref()
-            .is_some_and(|claims| claims.has(name, wanted))
+            .is_some_and(|claims| claims.has_claim_value(name, wanted))
     }
 
     /// Returns whether the request is unauthenticated and counts as the anonymous consumer.
@@ -357,20 +357,20 @@ impl Caller<'_> {
             CONSUMER_CUSTOM_ID,
             CONSUMER_GROUPS,
         ];
-        let texts = iter::once(&*self.consumer.name).chain(self.consumer.header_values.split('\n'));
+        let texts = iter::once(&*self.consumer.name).chain(self.consumer.packed_header_values.split('\n'));
         for (name, text) in names.into_iter().zip(texts).filter(|(_, text)| !text.is_empty()) {
             if let Ok(value) = HeaderValue::from_str(text) {
                 headers.insert(name, value);
             }
         }
         match self.stored_credential {
-            Some(stored) => headers.insert(CREDENTIAL_IDENTIFIER, stored.identifier()),
+            Some(stored) => headers.insert(CREDENTIAL_IDENTIFIER, stored.identifier_header_value()),
             None => headers.insert(ANONYMOUS_CONSUMER, HeaderValue::from_static("true")),
         };
     }
 }
 
-fn header_values(consumer: &Consumer) -> Box<str> {
+fn pack_header_values(consumer: &Consumer) -> Box<str> {
     let groups = consumer.groups.join(", ");
     let texts = [
         consumer.id.as_deref(),
@@ -387,7 +387,7 @@ mod tests {
     use super::super::Credential;
     use super::*;
 
-    fn consumer(name: &str, groups: &[&str], credentials: &[(&str, bool)]) -> Consumer {
+    fn test_consumer(name: &str, groups: &[&str], credentials: &[(&str, bool)]) -> Consumer {
         let credential = |(secret, is_basic): &(&str, bool)| Credential {
             kind: match is_basic {
                 true => CredentialKind::Basic(secret.split(':').next().unwrap().to_owned()),
@@ -405,7 +405,7 @@ mod tests {
         }
     }
 
-    fn sources(texts: &[&str]) -> Vec<CredentialSource> {
+    fn parse_credential_sources(texts: &[&str]) -> Vec<CredentialSource> {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
@@ -422,10 +422,10 @@ mod tests {
         let names: Vec<String> = (0..3000).map(|number| format!("c{number}")).collect();
         let consumers: Vec<_> = names
             .iter()
-            .map(|name| consumer(name, &[], &[(&format!("key-{name}"), false)]))
+            .map(|name| test_consumer(name, &[], &[(&format!("key-{name}"), false)]))
             .collect();
         let directory = ConsumerIndex::new(&consumers);
-        let sources = sources(&["header:x-api-key"]);
+        let sources = parse_credential_sources(&["header:x-api-key"]);
         let find = |key: &str| {
             let caller = directory.identify(&sources, &header_map(&[("x-api-key", key)]), "");
             caller.map(|caller| caller.consumer.name.clone())
@@ -447,10 +447,10 @@ mod tests {
     #[test]
     fn a_password_is_no_key_and_the_first_credential_decides() {
         let directory = ConsumerIndex::new(&[
-            consumer("alice", &["paid", "beta"], &[("k1", false), ("alice:s3", true)]),
-            consumer("guest", &[], &[]),
+            test_consumer("alice", &["paid", "beta"], &[("k1", false), ("alice:s3", true)]),
+            test_consumer("guest", &[], &[]),
         ]);
-        let all = sources(&["query:key", "bearer", "basic"]);
+        let all = parse_credential_sources(&["query:key", "bearer", "basic"]);
         let name = |headers: &HeaderMap, query: &str| {
             let caller = directory.identify(&all, headers, query);
             caller.map(|caller| caller.consumer.name.as_str())
@@ -478,12 +478,12 @@ mod tests {
     #[test]
     fn upstreams_are_told_as_kong_tells_them() {
         let directory = ConsumerIndex::new(&[
-            consumer("alice", &["paid", "beta"], &[("alice:s3", true)]),
-            consumer("guest", &[], &[]),
+            test_consumer("alice", &["paid", "beta"], &[("alice:s3", true)]),
+            test_consumer("guest", &[], &[]),
             Consumer {
                 id: Some("7".to_owned()),
                 custom_id: Some("a\nb".to_owned()),
-                ..consumer("zoë", &["paid"], &[("abc", false)])
+                ..test_consumer("zoë", &["paid"], &[("abc", false)])
             },
         ]);
         let told = |caller: Caller<'_>| {
@@ -553,8 +553,8 @@ mod tests {
     fn a_token_is_its_issuers_consumers_and_says_more_of_who_it_is() {
         let key = |secret: &str| crate::jwt::key::TokenKey::of_secret(secret).unwrap();
         let mut consumers = [
-            consumer("app", &["apps"], &[("k1", false)]),
-            consumer("web", &[], &[]),
+            test_consumer("app", &["apps"], &[("k1", false)]),
+            test_consumer("web", &[], &[]),
         ];
         for (consumer, name, keys) in [
             (0, "app-issuer", vec![key("new"), key("old")]),
@@ -571,7 +571,7 @@ mod tests {
             });
         }
         let directory = ConsumerIndex::new(&consumers);
-        let sources = sources(&["bearer", "jwt", "jwt:query:jwt", "header:x-api-key"]);
+        let sources = parse_credential_sources(&["bearer", "jwt", "jwt:query:jwt", "header:x-api-key"]);
         let policy = TokenPolicy::default();
         let prove = |token: &str, query: &str, key: &str| {
             let headers = header_map(&[("authorization", &format!("Bearer {token}")), ("x-api-key", key)]);

@@ -118,7 +118,7 @@ impl FromStr for HtpasswdUser {
             (Some(name), Some(hash)) if !name.is_empty() && line.len() <= LINE_BYTES_MAX => Ok(Self {
                 name: name.to_owned(),
                 hash: hash.to_owned(),
-                scheme: scheme(hash)?,
+                scheme: detect_hash_scheme(hash)?,
             }),
             _ => Err(HtpasswdError::Syntax),
         }
@@ -134,7 +134,7 @@ impl fmt::Debug for HtpasswdUser {
     }
 }
 
-fn scheme(hash: &str) -> Result<Scheme, HtpasswdError> {
+fn detect_hash_scheme(hash: &str) -> Result<Scheme, HtpasswdError> {
     let starts = |prefixes: &[&'static str]| prefixes.iter().copied().find(|prefix| hash.starts_with(prefix));
     let (scheme, is_cost_ok) = if starts(&["$2a$", "$2b$", "$2y$"]).is_some() {
         let parts = hash.parse::<bcrypt::HashParts>().ok();
@@ -224,10 +224,10 @@ mod tests {
 
     use super::*;
 
-    const PASSWORD: &str = "correct horse: ünïcode";
+    const TEST_PASSWORD: &str = "correct horse: ünïcode";
 
     /// Made with `openssl passwd`, libxcrypt and Python's hashlib.
-    const HASHES: &[&str] = &[
+    const TEST_PASSWORD_HASHES: &[&str] = &[
         "$2y$04$abcdefghijklmnopqrstuueGdW.bh0/bPS/jDn18or0btjpZvnMI.",
         "$6$rounds=1000$saltsalt$atoo6IFfhJtxMCkTR/w5rwD1eTqWt6fKrYzBkvuDyXLo0jdjscWGY8Ah3p7hh1.Ldy.0nJCariuJ/N57V64w60",
         "$2a$04$abcdefghijklmnopqrstuueGdW.bh0/bPS/jDn18or0btjpZvnMI.",
@@ -241,9 +241,9 @@ mod tests {
 
     #[test]
     fn each_format_accepts_only_its_password() {
-        for hash in HASHES {
+        for hash in TEST_PASSWORD_HASHES {
             let user: HtpasswdUser = format!("ann:{hash}:a comment").parse().unwrap();
-            assert!(user.verify(PASSWORD.as_bytes()), "{hash}");
+            assert!(user.verify(TEST_PASSWORD.as_bytes()), "{hash}");
             assert!(!user.verify(b"correct horse") && !user.verify(b""), "{hash}");
             assert!(!format!("{user:?}").contains(hash));
         }
@@ -254,12 +254,12 @@ mod tests {
     #[test]
     fn unusable_lines_are_rejected_before_any_request() {
         let error = |line: String| line.parse::<HtpasswdUser>().err();
-        for hash in HASHES {
+        for hash in TEST_PASSWORD_HASHES {
             let truncated = format!("ann:{}", &hash[..20]);
             assert_eq!(error(truncated), Some(HtpasswdError::Malformed), "{hash}");
         }
-        let bcrypt = |cost: &str| format!("ann:{}", HASHES[0].replace("$04$", cost));
-        let sha = |rounds: &str| format!("ann:{}", HASHES[1].replace("=1000$", rounds));
+        let bcrypt = |cost: &str| format!("ann:{}", TEST_PASSWORD_HASHES[0].replace("$04$", cost));
+        let sha = |rounds: &str| format!("ann:{}", TEST_PASSWORD_HASHES[1].replace("=1000$", rounds));
         for (line, expected) in [
             (bcrypt("$14$"), None),
             (bcrypt("$15$"), Some(HtpasswdError::TooExpensive)),
@@ -276,7 +276,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn parsing_a_damaged_hash_never_panics(hash in prop::sample::select(HASHES), at in 0..40_usize, text in ".{0,4}") {
+        fn parsing_a_damaged_hash_never_panics(hash in prop::sample::select(TEST_PASSWORD_HASHES), at in 0..40_usize, text in ".{0,4}") {
             let (before, after) = hash.split_at(at.min(hash.len()));
             let parsed = format!("ann:{before}{text}{after}").parse::<HtpasswdUser>();
             prop_assert!(parsed.is_err() || parsed.is_ok_and(|user| user.name() == "ann"));

@@ -17,7 +17,7 @@ use weir_experiments::{compare, demo, echo, reference_gateway, sim};
 /// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
 #[must_use]
 pub fn main(words: &[OsString]) -> ExitCode {
-    let is_ratelimit = ratelimit_detection::is_ratelimit(words, environment::is_variable_set);
+    let is_ratelimit = ratelimit_detection::is_ratelimit_invocation(words, environment::is_variable_set);
     if is_ratelimit
         || words
             .get(1)

@@ -28,8 +28,8 @@ fn host_name() -> Option<String> {
 
 /// The environment and file system of this process.
 pub(crate) const SECRET_SOURCES: SecretSources<'static> = SecretSources {
-    variable: &weir_node::secrets::read_env,
-    file: &weir_node::secrets::read_file,
+    env_lookup: &weir_node::secrets::read_env,
+    file_reader: &weir_node::secrets::read_file,
 };
 
 /// Reads the secret from the file that `{variable}_FILE` names, if that is set.

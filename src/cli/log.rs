@@ -8,7 +8,7 @@ use tracing_subscriber::filter::{Directive, EnvFilter, ParseError};
 use tracing_subscriber::reload;
 use weir_config::LogConfig;
 use weir_core::text::{sanitize, sanitize_json, sanitize_lines};
-use weir_telemetry::output::{self, BRIEF_FLUSH_TIMEOUT, FINAL_FLUSH_TIMEOUT, Output};
+use weir_telemetry::output::{self, BRIEF_FLUSH_TIMEOUT, FINAL_FLUSH_TIMEOUT, QueuedOutput};
 
 use crate::log;
 
@@ -16,7 +16,7 @@ use crate::log;
 ///
 /// Release builds compile `trace` events out, and `EnvFilter` prints advice about Cargo features to standard
 /// error when a directive enables them.
-pub(super) fn filter(text: &str) -> Result<EnvFilter, ParseError> {
+pub(super) fn parse_log_filter(text: &str) -> Result<EnvFilter, ParseError> {
     let directives = text.split(',').map(str::trim);
     let directives = directives.filter(|directive| !directive.is_empty());
     let directives: Vec<_> = directives.map(cap_at_debug).collect::<Result<_, _>>()?;
@@ -35,7 +35,7 @@ fn cap_at_debug(directive: &str) -> Result<String, ParseError> {
 
 /// A guard that flushes the log when it is dropped.
 #[must_use]
-pub(super) struct FlushGuard(pub(super) &'static Output);
+pub(super) struct FlushGuard(pub(super) &'static QueuedOutput);
 
 impl Drop for FlushGuard {
     fn drop(&mut self) {
@@ -44,7 +44,7 @@ impl Drop for FlushGuard {
 }
 
 /// Sends panic messages to `log`. The default hook blocks its thread while standard error is stalled.
-pub(super) fn capture_panics(log: &'static Output) {
+pub(super) fn install_panic_logger(log: &'static QueuedOutput) {
     std::panic::set_hook(Box::new(move |panic| {
         let (thread, backtrace) = (std::thread::current(), Backtrace::capture());
         let mut message = format!("thread '{}' {panic}\n", thread.name().unwrap_or("<unnamed>"));
@@ -59,7 +59,7 @@ pub(super) fn capture_panics(log: &'static Output) {
 
 /// Prints an error that prevents a node from starting. Does not hang if standard error is stalled.
 pub(super) fn print_startup_error(error: impl std::fmt::Display) {
-    drop(output::start_log());
+    drop(output::start_log_output());
     print_final_message(&error.to_string());
 }
 
@@ -69,7 +69,7 @@ pub(super) fn print_fatal(error: &anyhow::Error) {
 }
 
 fn print_final_message(message: &str) {
-    match output::log() {
+    match output::log_output() {
         Some(log) => {
             log.send(format!("{}\n", sanitize_lines(message)).into_bytes());
             log.flush(FINAL_FLUSH_TIMEOUT);
@@ -103,7 +103,7 @@ impl<W: Write> Write for EscapingWriter<W> {
         let line = match self.format {
             LineFormat::Json => sanitize_json(line).into_owned(),
             LineFormat::Text { coloured: false } => sanitize(line).into_owned(),
-            LineFormat::Text { coloured: true } => coloured(line),
+            LineFormat::Text { coloured: true } => colorize_line(line),
         };
         self.out.write_all((line + end).as_bytes())?;
         Ok(bytes.len())
@@ -116,7 +116,7 @@ impl<W: Write> Write for EscapingWriter<W> {
 
 /// Escapes the control characters in `line`, except the colour codes that `tracing` added. `tracing` itself escapes colour
 /// codes in logged values.
-fn coloured(line: &str) -> String {
+fn colorize_line(line: &str) -> String {
     let mut parts = line.split("\u{1b}[");
     let mut text = parts.next().map(sanitize).unwrap_or_default().into_owned();
     for part in parts {
@@ -137,8 +137,8 @@ fn coloured(line: &str) -> String {
 pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FlushGuard> {
     let text = &config.filter;
     let invalid = || format!("invalid log filter `{text}`: expected a value such as `info` or `weir=debug`");
-    let filter = log::filter(text).with_context(invalid)?;
-    let out = weir_telemetry::output::start_log().context("failed to start the log thread")?;
+    let filter = log::parse_log_filter(text).with_context(invalid)?;
+    let out = weir_telemetry::output::start_log_output().context("failed to start the log thread")?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         // These would go directly to standard error, which can block or panic.
@@ -162,7 +162,7 @@ pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FlushGuard> {
         }
     };
     outcome.map_err(|error| anyhow::anyhow!("failed to initialize logging: {error}"))?;
-    log::capture_panics(out);
+    log::install_panic_logger(out);
     Ok(FlushGuard(out))
 }
 
@@ -170,7 +170,7 @@ pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FlushGuard> {
 fn update_filter_on_reload<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
     weir_telemetry::log::on_filter_change(move |text| {
         // Neither step can fail: the filter was validated with the configuration, and the subscriber is global.
-        if let Ok(filter) = log::filter(text) {
+        if let Ok(filter) = log::parse_log_filter(text) {
             let _ = handle.reload(filter);
         }
     });
@@ -204,9 +204,9 @@ mod tests {
             ("info, weir", "weir=debug,info"),
             ("off", "off"),
         ] {
-            assert_eq!(filter(text).unwrap().to_string(), expected, "{text}");
+            assert_eq!(parse_log_filter(text).unwrap().to_string(), expected, "{text}");
         }
-        filter("weir=loud").expect_err("an unknown level");
+        parse_log_filter("weir=loud").expect_err("an unknown level");
     }
 
     /// Runs in a child process, because the hook is global.
@@ -214,7 +214,7 @@ mod tests {
     fn a_panic_message_is_written_before_an_abort() {
         const CHILD: &str = "WEIR_TEST_ABORT";
         if std::env::var_os(CHILD).is_some() {
-            capture_panics(output::start_log().unwrap());
+            install_panic_logger(output::start_log_output().unwrap());
             let _ = std::panic::catch_unwind(|| panic!("the last message"));
             std::process::abort();
         }

@@ -11,7 +11,7 @@ use weir_core::text::{sanitize_json, sanitize_lines};
 /// # Errors
 /// Standard output cannot be written, for example because a disk is full.
 pub(crate) fn print(text: impl Display) -> anyhow::Result<()> {
-    write_out(&sanitize_lines(&text.to_string()))
+    write_stdout(&sanitize_lines(&text.to_string()))
 }
 
 /// Prints a JSON document and a newline. Control characters are escaped in a way that preserves its values.
@@ -19,7 +19,7 @@ pub(crate) fn print(text: impl Display) -> anyhow::Result<()> {
 /// # Errors
 /// As [`print()`].
 pub(crate) fn print_json(document: impl Display) -> anyhow::Result<()> {
-    write_out(&sanitize_json(&format!("{document}\n")))
+    write_stdout(&sanitize_json(&format!("{document}\n")))
 }
 
 /// Clears the terminal screen, and keeps the scrollback.
@@ -27,10 +27,10 @@ pub(crate) fn print_json(document: impl Display) -> anyhow::Result<()> {
 /// # Errors
 /// As [`print()`].
 pub(crate) fn clear_screen() -> anyhow::Result<()> {
-    write_out("\x1b[2J\x1b[H")
+    write_stdout("\x1b[2J\x1b[H")
 }
 
-fn write_out(text: &str) -> anyhow::Result<()> {
+fn write_stdout(text: &str) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     match write!(out, "{text}").and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {

@@ -26,7 +26,7 @@ const GATEWAY_VARIABLES: [&str; 5] = [
 ///
 /// The entry point of envoyproxy/ratelimit is `/bin/ratelimit`, which ignores its arguments. That of Weir's image is `weir`,
 /// with the default argument `run`. No otherwise valid command line changes its meaning.
-pub(super) fn is_ratelimit(words: &[OsString], is_set: impl Fn(&str) -> bool) -> bool {
+pub(super) fn is_ratelimit_invocation(words: &[OsString], is_set: impl Fn(&str) -> bool) -> bool {
     let is_program = |word: &OsString| Path::new(word).ends_with("ratelimit");
     let is_foreign_flag = |word: &OsString| {
         let word = word.to_string_lossy();
@@ -70,7 +70,7 @@ mod tests {
             let words: Vec<_> = line.split(' ').map(Into::into).collect();
             let is_set = |name: &str| variables.split(' ').any(|variable| variable == name);
             assert_eq!(
-                super::is_ratelimit(&words, is_set),
+                super::is_ratelimit_invocation(&words, is_set),
                 expected,
                 "{variables} {line}"
             );

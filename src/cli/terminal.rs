@@ -14,7 +14,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const WIDTH_MIN: u16 = 60;
 
 /// Creates a borderless table whose cells wrap to fit the terminal.
-pub(super) fn table<const N: usize>(head: [&str; N]) -> Table {
+pub(super) fn table_with_header<const N: usize>(head: [&str; N]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header(head);
@@ -41,7 +41,7 @@ fn width() -> Option<u16> {
 }
 
 /// The output of a command, as text and as JSON.
-pub(super) struct Rendered {
+pub(super) struct RenderedOutput {
     pub(super) text: String,
     pub(super) json: String,
 }
@@ -50,10 +50,10 @@ pub(super) struct Rendered {
 ///
 /// # Errors
 /// `render` fails, which ends the watch, or standard output cannot be written.
-pub(super) async fn show<T>(
+pub(super) async fn print_or_watch<T>(
     is_watch: bool,
     as_json: bool,
-    mut render: impl AsyncFnMut() -> anyhow::Result<(Rendered, T)>,
+    mut render: impl AsyncFnMut() -> anyhow::Result<(RenderedOutput, T)>,
 ) -> anyhow::Result<T> {
     loop {
         let (rendered, outcome) = render().await?;

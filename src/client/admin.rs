@@ -61,7 +61,7 @@ impl AdminClient {
         match require_ok(response)?.json() {
             Ok(response) => Ok(response),
             Err(error) if self.is_admin_api().await => Err(error),
-            Err(_) => Err(self.not_admin_error()),
+            Err(_) => Err(self.not_admin_api_error()),
         }
     }
 
@@ -86,10 +86,10 @@ impl AdminClient {
             return Ok(response);
         }
         if !self.is_admin_api().await {
-            return Err(self.not_admin_error());
+            return Err(self.not_admin_api_error());
         }
         if response.status == StatusCode::UNAUTHORIZED {
-            bail!("{}", self.token_error());
+            bail!("{}", self.auth_error_message());
         }
         Ok(response)
     }
@@ -101,7 +101,7 @@ impl AdminClient {
         body.is_ok_and(|body| body["alive"] == true)
     }
 
-    fn not_admin_error(&self) -> anyhow::Error {
+    fn not_admin_api_error(&self) -> anyhow::Error {
         anyhow!(
             "{} is not a Weir admin API; it may be the proxy port. Set --admin or WEIR_ADMIN to the admin \
              address that `weir run` prints at startup (default 127.0.0.1:8001)",
@@ -120,7 +120,7 @@ impl AdminClient {
         )
     }
 
-    fn token_error(&self) -> String {
+    fn auth_error_message(&self) -> String {
         let node = self.client.authority();
         let problem = if self.has_token {
             "rejected the"

@@ -118,7 +118,7 @@ impl Client {
     /// `address` has neither form.
     pub fn new(address: &str) -> anyhow::Result<Self> {
         Ok(Self {
-            authority: authority(address)?,
+            authority: parse_authority(address)?,
             sender: None,
         })
     }
@@ -220,12 +220,12 @@ async fn connect(authority: &str) -> anyhow::Result<SendRequest<Full<Bytes>>> {
     Ok(sender)
 }
 
-fn authority(address: &str) -> anyhow::Result<String> {
+fn parse_authority(address: &str) -> anyhow::Result<String> {
     let bare = address.strip_prefix("http://").unwrap_or(address);
     let bare = bare.strip_suffix('/').unwrap_or(bare);
     // A node that listens on `:PORT` is reachable on loopback.
     if bare.starts_with(':') && !bare.starts_with("::") {
-        return authority(&format!("127.0.0.1{bare}"));
+        return parse_authority(&format!("127.0.0.1{bare}"));
     }
     let parsed: http::uri::Authority = bare
         .parse()
@@ -291,7 +291,7 @@ mod tests {
                 for requests in [2, 1] {
                     let (mut stream, _) = listener.accept().await.unwrap();
                     for _ in 0..requests {
-                        answer(&mut stream).await;
+                        serve_test_response(&mut stream).await;
                     }
                 }
             });
@@ -306,7 +306,7 @@ mod tests {
         });
     }
 
-    async fn answer(stream: &mut TcpStream) {
+    async fn serve_test_response(stream: &mut TcpStream) {
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             head.push(stream.read_u8().await.unwrap());

@@ -46,7 +46,7 @@ async fn wait_for_nodes(node: &mut AdminClient, mode: SyncMode) -> anyhow::Resul
     let polling = async {
         loop {
             let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
-            lagging = lagging_nodes(&peers, mode);
+            lagging = nodes_not_in_mode(&peers, mode);
             if lagging.is_empty() {
                 return anyhow::Ok(live_nodes(&peers).count());
             }
@@ -64,7 +64,7 @@ async fn wait_for_nodes(node: &mut AdminClient, mode: SyncMode) -> anyhow::Resul
 }
 
 /// Describes each live node that does not report `mode`, with the mode that it reports instead.
-fn lagging_nodes(peers: &PeersView, mode: SyncMode) -> Vec<String> {
+fn nodes_not_in_mode(peers: &PeersView, mode: SyncMode) -> Vec<String> {
     let lagging = live_nodes(peers).filter(|node| node.mode != Some(mode));
     let describe = |node: &NodeView| match node.mode {
         Some(other) => format!("{} (still {other})", node.node_id),
@@ -84,7 +84,7 @@ mod tests {
 
     use super::*;
 
-    fn node(id: &str, state: NodeState, mode: Option<SyncMode>) -> NodeView {
+    fn test_node_view(id: &str, state: NodeState, mode: Option<SyncMode>) -> NodeView {
         NodeView {
             node_id: id.to_owned(),
             generation: 1,
@@ -106,22 +106,22 @@ mod tests {
         let local = Some(SyncMode::Local);
         let peers = PeersView {
             this: SelfView {
-                node: node("a", NodeState::Live, local),
+                node: test_node_view("a", NodeState::Live, local),
                 ready: true,
                 gossip_key: None,
                 gossip_keys: 0,
                 frame_version: 2,
             },
             peers: vec![
-                node("b", NodeState::Live, local),
-                node("c", NodeState::Dead, Some(SyncMode::Gossip)),
-                node("d", NodeState::Live, Some(SyncMode::Gossip)),
-                node("e", NodeState::Live, None),
+                test_node_view("b", NodeState::Live, local),
+                test_node_view("c", NodeState::Dead, Some(SyncMode::Gossip)),
+                test_node_view("d", NodeState::Live, Some(SyncMode::Gossip)),
+                test_node_view("e", NodeState::Live, None),
             ],
             names: Vec::new(),
         };
         assert_eq!(
-            lagging_nodes(&peers, SyncMode::Local),
+            nodes_not_in_mode(&peers, SyncMode::Local),
             ["d (still gossip)", "e (mode unknown)"]
         );
         assert_eq!(live_nodes(&peers).count(), 4);

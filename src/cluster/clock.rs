@@ -41,7 +41,7 @@ impl Clock {
 
     /// Converts the wall-clock time `at` to monotonic time. It has sub-millisecond precision, because requests wait for the
     /// work done at the start of a window.
-    pub(super) fn deadline(self, at: UnixMillis) -> Duration {
+    pub(super) fn to_monotonic(self, at: UnixMillis) -> Duration {
         let ahead = Duration::from_millis(at.0).saturating_sub(since_epoch());
         self.monotonic().saturating_add(ahead)
     }
@@ -57,7 +57,7 @@ impl Clock {
 }
 
 /// Logs a clock jump, pause or resynchronization of this node, with its effect on limits.
-pub(super) fn log(notice: TimeNotice) {
+pub(super) fn log_time_notice(notice: TimeNotice) {
     match notice {
         TimeNotice::SetAhead(by) => warn!(
             ?by,

@@ -14,9 +14,9 @@ pub struct Flusher {
 #[derive(Debug, Default)]
 struct FlushState {
     is_flush_requested: AtomicBool,
-    last_ticket: AtomicU64,
+    last_issued_ticket: AtomicU64,
     wake: Notify,
-    flushed_ticket: watch::Sender<u64>,
+    last_flushed_ticket: watch::Sender<u64>,
 }
 
 impl Flusher {
@@ -26,28 +26,28 @@ impl Flusher {
     /// The flush sees everything that the caller counted before: both sides are read-modify-writes of the same flag, so either
     /// this call reads `false` and wakes, or the gossip thread's swap comes after it and synchronises with it.
     pub fn request(&self) -> impl Future<Output = ()> + Send + use<> {
-        let ticket = self.state.last_ticket.fetch_add(1, Ordering::AcqRel) + 1;
+        let ticket = self.state.last_issued_ticket.fetch_add(1, Ordering::AcqRel) + 1;
         if !self.state.is_flush_requested.swap(true, Ordering::AcqRel) {
             self.state.wake.notify_one();
         }
         let state = Arc::clone(&self.state);
         async move {
             // An error means that the gossip thread has stopped, so there is nothing to wait for.
-            let mut tickets = state.flushed_ticket.subscribe();
+            let mut tickets = state.last_flushed_ticket.subscribe();
             let _ = tickets.wait_for(|flushed| *flushed >= ticket).await;
         }
     }
 
-    /// Returns the ticket of the newest request, if there was one since the last call. [`Flusher::complete`] completes all
+    /// Returns the ticket of the newest request, if there was one since the last call. [`Flusher::complete_flushes_through`] completes all
     /// requests up to that ticket.
-    pub(super) fn take_request(&self) -> Option<u64> {
+    pub(super) fn take_flush_ticket(&self) -> Option<u64> {
         let is_requested = self.state.is_flush_requested.swap(false, Ordering::AcqRel);
-        is_requested.then(|| self.state.last_ticket.load(Ordering::Acquire))
+        is_requested.then(|| self.state.last_issued_ticket.load(Ordering::Acquire))
     }
 
     /// Completes all requests up to `ticket`, whose counts have been sent.
-    pub(super) fn complete(&self, ticket: u64) {
-        self.state.flushed_ticket.send_replace(ticket);
+    pub(super) fn complete_flushes_through(&self, ticket: u64) {
+        self.state.last_flushed_ticket.send_replace(ticket);
     }
 
     /// Waits for a flush request. May wake spuriously.
@@ -63,21 +63,21 @@ mod tests {
     #[tokio::test]
     async fn many_requests_are_one_flush_and_none_is_forgotten() {
         let flusher = Flusher::default();
-        assert_eq!(flusher.take_request(), None);
+        assert_eq!(flusher.take_flush_ticket(), None);
         let waiting: Vec<_> = (0..3).map(|_| flusher.clone().request()).collect();
         flusher.wait_for_request().await;
-        assert_eq!(flusher.take_request(), Some(3));
-        assert_eq!(flusher.take_request(), None);
-        flusher.complete(3);
+        assert_eq!(flusher.take_flush_ticket(), Some(3));
+        assert_eq!(flusher.take_flush_ticket(), None);
+        flusher.complete_flushes_through(3);
         for flushed in waiting {
             flushed.await;
         }
         let later = flusher.request();
         flusher.wait_for_request().await;
-        assert_eq!(flusher.take_request(), Some(4));
+        assert_eq!(flusher.take_flush_ticket(), Some(4));
         let mut later = std::pin::pin!(later);
         assert!(is_pending(later.as_mut()).await);
-        flusher.complete(4);
+        flusher.complete_flushes_through(4);
         later.await;
     }
 

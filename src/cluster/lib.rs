@@ -35,7 +35,7 @@ pub use crypto::key_file::check_keys;
 pub use discovery::advertise::advertise_address;
 pub use discovery::status::{DiscoveryStatus, DnsNameStatus};
 pub use discovery::task::DynamicSeeds;
-pub use driver::clients::{PeerQuery, Replies, SurveyReply};
+pub use driver::clients::{PeerQuery, SurveyReplies, SurveyReply};
 pub use error::{ClusterError, DATAGRAM_BYTES_MIN};
 pub use flusher::Flusher;
 pub use handle::{ClusterHandle, LeaveOutcome};

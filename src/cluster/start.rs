@@ -9,7 +9,7 @@ use weir_core::decide::Limiter;
 use weir_core::replica::ReplicaId;
 use weir_telemetry::log::{info, warn};
 
-use crate::crypto::seal::Envelope;
+use crate::crypto::seal::DatagramCipher;
 use crate::discovery::task::DynamicSeeds;
 use crate::error::{ClusterError, DATAGRAM_BYTES_MIN};
 use crate::handle::ClusterHandle;
@@ -64,7 +64,7 @@ impl Cluster {
         }
         let keyring = crypto::key_file::load(&config.cluster)?;
         let envelope = match &keyring {
-            Some(ring) => Envelope::sealed(ring, &config.cluster.id),
+            Some(ring) => DatagramCipher::sealed(ring, &config.cluster.id),
             None => plaintext_envelope(&config.cluster)?,
         };
         let address = config.cluster.gossip;
@@ -79,7 +79,7 @@ impl Cluster {
         let mut thread = GossipThread::new(config, me, advertise, envelope, watched_keys);
         thread.peer_sources.dynamic_seeds = seeds;
         if let Some(file) = snapshot::SnapshotFile::from_config(config) {
-            thread.restore(snapshot::SnapshotStore::new(file), &limiter);
+            thread.restore_from_store(snapshot::SnapshotStore::new(file), &limiter);
         }
         thread.start(socket, limiter, signals)
     }
@@ -97,12 +97,14 @@ impl Cluster {
     ) -> Result<ClusterHandle, ClusterError> {
         debug_assert!(config.cluster.seeds.is_empty() && config.cluster.dns.is_empty());
         let socket = BoundSocket::unbound().map_err(ClusterError::Thread)?;
-        let envelope = Arc::new(ArcSwap::from_pointee(Envelope::open_to_all(&config.cluster.id)));
+        let envelope = Arc::new(ArcSwap::from_pointee(DatagramCipher::open_to_all(
+            &config.cluster.id,
+        )));
         GossipThread::new(config, me, socket.address, envelope, None).start(socket, limiter, signals)
     }
 }
 
-fn plaintext_envelope(config: &ClusterConfig) -> Result<Envelope, ClusterError> {
+fn plaintext_envelope(config: &ClusterConfig) -> Result<DatagramCipher, ClusterError> {
     if !config.gossip.ip().is_loopback() {
         if !config.insecure_gossip {
             return Err(ClusterError::OpenGossip(config.gossip));
@@ -117,7 +119,7 @@ fn plaintext_envelope(config: &ClusterConfig) -> Result<Envelope, ClusterError> 
             "gossip is not encrypted: no gossip key is set, so any process on this host can change limits and forge counters"
         );
     }
-    Ok(Envelope::open_to_all(&config.id))
+    Ok(DatagramCipher::open_to_all(&config.id))
 }
 
 /// Returns the address to advertise to peers: the configured one, or else the bound one. Port 0 means the bound port.

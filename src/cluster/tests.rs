@@ -22,9 +22,9 @@ use weir_telemetry::clock::wall_clock;
 
 use super::*;
 use crate::crypto::keyring::GossipKey;
-use crate::crypto::seal::Envelope;
+use crate::crypto::seal::DatagramCipher;
 
-const DEADLINE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One gateway node without its HTTP side.
 struct Node {
@@ -40,18 +40,18 @@ struct NodeOptions<'a> {
     gossip_key: Option<String>,
     key_file: Option<PathBuf>,
     seeds: Vec<String>,
-    limit: &'a str,
+    rate_limit: &'a str,
     mode: SyncMode,
 }
 
-fn setup(name: &str) -> NodeOptions<'_> {
+fn default_node_options(name: &str) -> NodeOptions<'_> {
     NodeOptions {
         name,
         cluster_id: "test",
         gossip_key: Some(gossip_key(1)),
         key_file: None,
         seeds: Vec::new(),
-        limit: "5/day",
+        rate_limit: "5/day",
         mode: SyncMode::Gossip,
     }
 }
@@ -68,7 +68,7 @@ impl NodeOptions<'_> {
              rules: [{{ name: all, by: all, windows: [{}] }}]\n\
              upstreams: [{{ name: app, targets: ['http://127.0.0.1:9'] }}]\n\
              routes: [{{ name: all, upstream: app }}]\n",
-            self.name, self.cluster_id, self.limit
+            self.name, self.cluster_id, self.rate_limit
         );
         let mut config = Config::from_yaml("test.yaml", &text).unwrap();
         config.cluster.seeds = self.seeds.clone();
@@ -96,7 +96,7 @@ impl NodeOptions<'_> {
 
 impl Node {
     /// Sends one request, and returns whether it was admitted.
-    fn request(&self) -> bool {
+    fn try_admit_request(&self) -> bool {
         let charge = Charge {
             rule: 0,
             key: KeyHash(7),
@@ -109,13 +109,13 @@ impl Node {
         decision.outcome == Outcome::Admitted
     }
 
-    fn peers(&self) -> Vec<String> {
+    fn peer_names(&self) -> Vec<String> {
         let members = self.cluster.members();
         let peers = members.iter().filter(|member| member.live && !member.is_self);
         peers.map(|member| member.replica.node.to_string()).collect()
     }
 
-    fn dropped_for(&self, reason: &str) -> u64 {
+    fn dropped_datagram_count(&self, reason: &str) -> u64 {
         self.cluster.status().transport.dropped_for(reason)
     }
 
@@ -129,26 +129,26 @@ fn gossip_key(seed: u64) -> String {
 }
 
 fn next_generation() -> Generation {
-    static NEXT: AtomicU64 = AtomicU64::new(1);
-    Generation(NEXT.fetch_add(1, Ordering::Relaxed))
+    static NEXT_GENERATION: AtomicU64 = AtomicU64::new(1);
+    Generation(NEXT_GENERATION.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Polls until `condition` holds.
 async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + DEADLINE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !condition() {
-        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}");
+        assert!(Instant::now() < deadline, "not within {WAIT_TIMEOUT:?}: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-async fn three_nodes() -> [Node; 3] {
-    let a = setup("a").start();
-    let b = setup("b").with_seed(&a).start();
-    let c = setup("c").with_seed(&a).start();
+async fn start_three_nodes() -> [Node; 3] {
+    let a = default_node_options("a").start();
+    let b = default_node_options("b").with_seed(&a).start();
+    let c = default_node_options("c").with_seed(&a).start();
     let nodes = [a, b, c];
     wait_until("three nodes see each other", || {
-        nodes.iter().all(|node| node.peers().len() == 2)
+        nodes.iter().all(|node| node.peer_names().len() == 2)
     })
     .await;
     for node in &nodes {
@@ -159,19 +159,19 @@ async fn three_nodes() -> [Node; 3] {
 
 #[tokio::test]
 async fn three_nodes_find_each_other_and_keep_one_limit() {
-    let nodes = three_nodes().await;
+    let nodes = start_three_nodes().await;
     assert!(nodes.iter().all(|node| node.cluster.replicas() == 3));
     let mut admitted = 0;
     for _ in 0..2 {
         for (index, node) in nodes.iter().enumerate() {
-            admitted += u32::from(node.request());
+            admitted += u32::from(node.try_admit_request());
             // The next request goes elsewhere once that node has heard of this one.
             let next = &nodes[(index + 1) % nodes.len()];
             wait_until("the count arrives", || total_hits(next) == u64::from(admitted)).await;
         }
     }
     assert_eq!(admitted, 5);
-    assert!(nodes.iter().all(|node| !node.request()));
+    assert!(nodes.iter().all(|node| !node.try_admit_request()));
     let members = nodes[0].cluster.members();
     let digests: std::collections::BTreeSet<_> =
         members.iter().map(|m| &m.attributes.config_digest).collect();
@@ -189,12 +189,12 @@ fn total_hits(node: &Node) -> u64 {
 
 #[tokio::test]
 async fn a_joiner_is_ready_only_when_it_knows_what_was_counted() {
-    let a = setup("a").start();
-    (0..5).for_each(|_| assert!(a.request()));
-    let b = setup("b").with_seed(&a).start();
+    let a = default_node_options("a").start();
+    (0..5).for_each(|_| assert!(a.try_admit_request()));
+    let b = default_node_options("b").with_seed(&a).start();
     b.cluster.wait_ready().await.unwrap();
     assert_eq!(total_hits(&b), 5);
-    assert!(!b.request());
+    assert!(!b.try_admit_request());
     let rows = {
         let mut rows = Vec::new();
         b.limiter.counters().for_each_live(|row, _| rows.push(row));
@@ -209,53 +209,56 @@ async fn a_joiner_is_ready_only_when_it_knows_what_was_counted() {
 
 #[tokio::test]
 async fn strangers_are_refused_and_counted_by_reason() {
-    let a = setup("a").start();
+    let a = default_node_options("a").start();
     let strangers = [
         (
             NodeOptions {
                 gossip_key: Some(gossip_key(2)),
-                ..setup("b")
+                ..default_node_options("b")
             },
             "unknown_key",
         ),
         (
             NodeOptions {
                 cluster_id: "other",
-                ..setup("c")
+                ..default_node_options("c")
             },
             "bad_tag",
         ),
         (
             NodeOptions {
                 gossip_key: None,
-                ..setup("d")
+                ..default_node_options("d")
             },
             "protection_mismatch",
         ),
     ];
     for (stranger, reason) in strangers {
         let _stranger = stranger.with_seed(&a).start();
-        wait_until(reason, || a.dropped_for(reason) > 0).await;
-        assert_eq!(a.peers().len() + a.cluster.members().len(), 1, "{reason}");
+        wait_until(reason, || a.dropped_datagram_count(reason) > 0).await;
+        assert_eq!(a.peer_names().len() + a.cluster.members().len(), 1, "{reason}");
     }
     let open = NodeOptions {
         gossip_key: None,
-        ..setup("e")
+        ..default_node_options("e")
     }
     .start();
     let neighbour = NodeOptions {
         gossip_key: None,
         cluster_id: "other",
-        ..setup("f")
+        ..default_node_options("f")
     };
     let _neighbour = neighbour.with_seed(&open).start();
-    wait_until("wrong cluster", || open.dropped_for("wrong_cluster") > 0).await;
+    wait_until("wrong cluster", || {
+        open.dropped_datagram_count("wrong_cluster") > 0
+    })
+    .await;
     assert_eq!(open.cluster.members().len(), 1);
 }
 
 #[tokio::test]
 async fn a_mode_set_on_one_node_reaches_all_and_those_that_join_later() {
-    let [a, b, c] = three_nodes().await;
+    let [a, b, c] = start_three_nodes().await;
     let set = b.cluster.set_mode(SyncMode::Local).await.unwrap();
     assert_eq!((set.version, b.limiter.mode()), (1, SyncMode::Local));
     wait_until("the mode spreads", || {
@@ -264,8 +267,8 @@ async fn a_mode_set_on_one_node_reaches_all_and_those_that_join_later() {
     .await;
     assert_eq!(a.limiter.mode(), SyncMode::Local);
     // The node that set it goes; those that heard of it tell on.
-    b.cluster.leave(DEADLINE).await.unwrap();
-    let late = setup("d").with_seed(&a).start();
+    b.cluster.leave(WAIT_TIMEOUT).await.unwrap();
+    let late = default_node_options("d").with_seed(&a).start();
     wait_until("a joiner adopts the mode", || {
         late.limiter.mode() == SyncMode::Local
     })
@@ -276,7 +279,7 @@ async fn a_mode_set_on_one_node_reaches_all_and_those_that_join_later() {
 }
 
 /// Returns, for each node, the number of shares into which its current window is divided.
-async fn share_counts(nodes: &[&Node]) -> Vec<Option<usize>> {
+async fn share_count_per_node(nodes: &[&Node]) -> Vec<Option<usize>> {
     let mut share_counts = Vec::new();
     for node in nodes {
         let status = node.cluster.roster().await.unwrap();
@@ -286,15 +289,15 @@ async fn share_counts(nodes: &[&Node]) -> Vec<Option<usize>> {
 }
 
 async fn wait_for_share_count(nodes: &[&Node], divisor: usize) {
-    let deadline = Instant::now() + DEADLINE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
-        let share_counts = share_counts(nodes).await;
+        let share_counts = share_count_per_node(nodes).await;
         if share_counts.iter().all(|held| *held == Some(divisor)) {
             return;
         }
         assert!(
             Instant::now() < deadline,
-            "not shared by {divisor} within {DEADLINE:?}: {share_counts:?}"
+            "not shared by {divisor} within {WAIT_TIMEOUT:?}: {share_counts:?}"
         );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -303,14 +306,14 @@ async fn wait_for_share_count(nodes: &[&Node], divisor: usize) {
 #[tokio::test]
 async fn three_nodes_in_bounded_mode_share_windows_and_one_that_leaves_names_an_heir() {
     let bounded = |name| NodeOptions {
-        limit: "30/second",
+        rate_limit: "30/second",
         mode: SyncMode::Bounded,
-        ..setup(name)
+        ..default_node_options(name)
     };
     let a = bounded("a").start();
     let [b, c] = ["b", "c"].map(|name| bounded(name).with_seed(&a).start());
     wait_for_share_count(&[&a, &b, &c], 3).await;
-    let left = c.cluster.leave(DEADLINE).await.unwrap();
+    let left = c.cluster.leave(WAIT_TIMEOUT).await.unwrap();
     assert_eq!(left, LeaveOutcome::Acknowledged, "the heir owns its rights");
     let wills = |node: &Node| {
         let members = node.cluster.members();
@@ -337,19 +340,19 @@ async fn three_nodes_in_bounded_mode_share_windows_and_one_that_leaves_names_an_
 #[tokio::test]
 async fn a_switch_to_bounded_mode_holds_for_windows_that_start_after_it_was_announced() {
     let gossip = |name| NodeOptions {
-        limit: "30/second",
-        ..setup(name)
+        rate_limit: "30/second",
+        ..default_node_options(name)
     };
     let a = gossip("a").start();
     let b = gossip("b").with_seed(&a).start();
     wait_until("two nodes see each other", || {
-        a.peers() == ["b"] && b.peers() == ["a"]
+        a.peer_names() == ["b"] && b.peer_names() == ["a"]
     })
     .await;
     assert!(!a.cluster.roster().await.unwrap().involved);
     let set = b.cluster.set_mode(SyncMode::Bounded).await.unwrap();
     wait_until("the switch spreads", || a.cluster.mode() == set).await;
-    let deadline = Instant::now() + DEADLINE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         wait_for_share_count(&[&a, &b], 2).await;
         let status = a.cluster.roster().await.unwrap();
@@ -374,28 +377,31 @@ async fn a_switch_to_bounded_mode_holds_for_windows_that_start_after_it_was_anno
 
 #[tokio::test]
 async fn a_leaver_loses_no_count_and_is_gone_at_once() {
-    let [a, b, c] = three_nodes().await;
-    assert!(b.request());
+    let [a, b, c] = start_three_nodes().await;
+    assert!(b.try_admit_request());
     assert_eq!(
-        b.cluster.leave(DEADLINE).await.unwrap(),
+        b.cluster.leave(WAIT_TIMEOUT).await.unwrap(),
         LeaveOutcome::Acknowledged
     );
     assert_eq!((total_hits(&a), total_hits(&c)), (1, 1));
-    wait_until("the leaver is gone", || a.peers() == ["c"] && c.peers() == ["a"]).await;
+    wait_until("the leaver is gone", || {
+        a.peer_names() == ["c"] && c.peer_names() == ["a"]
+    })
+    .await;
     assert_eq!(a.cluster.replicas(), 2);
-    let again = b.cluster.leave(DEADLINE).await;
+    let again = b.cluster.leave(WAIT_TIMEOUT).await;
     assert!(matches!(again, Err(ClusterError::Stopped(_))), "{again:?}");
 }
 
 #[tokio::test]
 async fn a_restarted_node_takes_the_place_of_its_former_life() {
-    let a = setup("a").start();
-    let first = setup("b").with_seed(&a).start();
-    wait_until("the first life joins", || a.peers() == ["b"]).await;
-    assert!(first.request());
+    let a = default_node_options("a").start();
+    let first = default_node_options("b").with_seed(&a).start();
+    wait_until("the first life joins", || a.peer_names() == ["b"]).await;
+    assert!(first.try_admit_request());
     wait_until("its count arrives", || total_hits(&a) == 1).await;
     drop(first);
-    let second = setup("b").with_seed(&a).start();
+    let second = default_node_options("b").with_seed(&a).start();
     second.cluster.wait_ready().await.unwrap();
     wait_until("only the second life is live", || {
         let members = a.cluster.members();
@@ -407,7 +413,7 @@ async fn a_restarted_node_takes_the_place_of_its_former_life() {
     })
     .await;
     assert_eq!((total_hits(&second), total_hits(&a)), (1, 1));
-    assert!(second.request());
+    assert!(second.try_admit_request());
     wait_until("the new life counts on top", || total_hits(&a) == 2).await;
 }
 
@@ -426,13 +432,13 @@ async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
     }
     let with_file = |name| NodeOptions {
         key_file: Some(file(name)),
-        ..setup(name)
+        ..default_node_options(name)
     };
     let a = with_file("a").start();
     let b = with_file("b").with_seed(&a).start();
     let nodes = [a, b];
     wait_until("two nodes see each other", || {
-        nodes.iter().all(|node| node.peers().len() == 1)
+        nodes.iter().all(|node| node.peer_names().len() == 1)
     })
     .await;
     let old = nodes[0].cluster.status().sealing_key.clone();
@@ -451,8 +457,11 @@ async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
         }
     }
     for node in &nodes {
-        assert_eq!(node.dropped_for("unknown_key") + node.dropped_for("bad_tag"), 0);
-        assert_eq!(node.peers().len(), 1);
+        assert_eq!(
+            node.dropped_datagram_count("unknown_key") + node.dropped_datagram_count("bad_tag"),
+            0
+        );
+        assert_eq!(node.peer_names().len(), 1);
     }
     // A bad file changes nothing.
     std::fs::write(file("a"), "not a key").unwrap();
@@ -467,21 +476,25 @@ async fn members_that_do_not_fit_a_message_are_counted_and_stop_nothing() {
     let open = |name| NodeOptions {
         gossip_key: None,
         cluster_id: "weir",
-        ..setup(name)
+        ..default_node_options(name)
     };
     let a = open("a").start();
     let b = open("b").with_seed(&a).start();
     wait_until("two nodes see each other", || {
-        a.peers() == ["b"] && b.peers() == ["a"]
+        a.peer_names() == ["b"] && b.peer_names() == ["a"]
     })
     .await;
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     for first in [0, 400, 800] {
-        let message =
-            crate::membership::member_limit::tests::syn(socket.local_addr().unwrap(), first..first + 400);
-        for (header, payload) in crate::transport::fragment::split(&message, first.into(), 60_000).unwrap() {
+        let message = crate::membership::member_limit::tests::encode_test_syn(
+            socket.local_addr().unwrap(),
+            first..first + 400,
+        );
+        for (header, payload) in
+            crate::transport::fragment::split_message(&message, first.into(), 60_000).unwrap()
+        {
             let (mut rng, mut datagram) = (StdRng::seed_from_u64(1), Vec::new());
-            Envelope::open_to_all("weir").seal(&mut rng, &[header.as_slice(), payload], &mut datagram);
+            DatagramCipher::open_to_all("weir").seal(&mut rng, &[header.as_slice(), payload], &mut datagram);
             socket.send_to(&datagram, a.cluster.gossip_address()).unwrap();
         }
     }
@@ -498,22 +511,22 @@ async fn members_that_do_not_fit_a_message_are_counted_and_stop_nothing() {
 async fn garbage_on_the_socket_changes_nothing_and_stops_nothing() {
     let a = NodeOptions {
         gossip_key: None,
-        ..setup("a")
+        ..default_node_options("a")
     }
     .start();
     let b = NodeOptions {
         gossip_key: None,
-        ..setup("b")
+        ..default_node_options("b")
     }
     .with_seed(&a)
     .start();
     wait_until("two nodes see each other", || {
-        a.peers() == ["b"] && b.peers() == ["a"]
+        a.peer_names() == ["b"] && b.peer_names() == ["a"]
     })
     .await;
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut rng = StdRng::seed_from_u64(5);
-    let envelope = Envelope::open_to_all("test");
+    let envelope = DatagramCipher::open_to_all("test");
     let mut sent = 0;
     for round in 0..2_000_usize {
         let mut bytes = vec![0; round % 700];
@@ -537,11 +550,12 @@ async fn garbage_on_the_socket_changes_nothing_and_stops_nothing() {
         }
     }
     wait_until("all kinds of garbage were refused", || {
-        let refused = ["too_short", "unknown_version", "malformed"].map(|reason| a.dropped_for(reason));
+        let refused =
+            ["too_short", "unknown_version", "malformed"].map(|reason| a.dropped_datagram_count(reason));
         refused.iter().all(|count| *count > 0) && a.cluster.status().replication.frames_refused > 0
     })
     .await;
-    assert!(a.request());
+    assert!(a.try_admit_request());
     wait_until("counts still flow", || total_hits(&b) == 1).await;
     assert_eq!(a.cluster.members().len(), 2);
 }
@@ -550,7 +564,7 @@ async fn garbage_on_the_socket_changes_nothing_and_stops_nothing() {
 fn a_node_that_would_be_unreachable_or_open_to_strangers_does_not_start() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let start = |change: &dyn Fn(&mut Config)| {
-        let mut config = setup("a").config();
+        let mut config = default_node_options("a").config();
         change(&mut config);
         let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, config.sync.significance, 4096);
         let me = ReplicaId {

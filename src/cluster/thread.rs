@@ -22,16 +22,16 @@ use weir_telemetry::clock::wall_clock;
 use weir_telemetry::log::{error, info};
 
 use super::clock::Clock;
-use super::handle::{ClusterHandle, GossipResult};
-use super::history::History;
-use super::snapshot::{PREVIOUS_SUFFIX, Reader, SnapshotError, SnapshotStore, VerifiedSnapshot};
+use super::handle::{ClusterHandle, GossipExitResult};
+use super::history::CoverageHistory;
+use super::snapshot::{ENDED_WINDOWS_SUFFIX, Reader, SnapshotError, SnapshotStore, VerifiedSnapshot};
 use super::status::ClusterStatus;
 use crate::crypto::key_file;
 use crate::crypto::keyring::Keyring;
-use crate::crypto::seal::Envelope;
+use crate::crypto::seal::DatagramCipher;
 use crate::discovery::task::{Discovery, DiscoveryConfig};
 use crate::driver::bounded::{EscrowDriver, roster_config};
-use crate::driver::clients::{ClientDriver, PeerQuery, QUEUED_QUERIES_MAX};
+use crate::driver::clients::{ClientSyncDriver, PeerQuery, QUEUED_QUERIES_MAX};
 use crate::driver::event_loop::{Driver, DriverCommand};
 use crate::driver::readiness::Readiness;
 use crate::error::ClusterError;
@@ -53,20 +53,20 @@ pub(super) struct GossipThread {
     replication: ReplicationConfig,
     lease_wait_max: Duration,
     roster: RosterConfig,
-    datagram_bytes: usize,
+    datagram_bytes_max: usize,
     needs_dns_majority: bool,
     pub(crate) peer_sources: DiscoveryConfig,
     join_grace: Duration,
     /// Whether any rule starts in bounded mode. If so, even a node without seeds waits `join_grace` for peers.
     has_bounded_rules: bool,
-    envelope: Arc<ArcSwap<Envelope>>,
+    envelope: Arc<ArcSwap<DatagramCipher>>,
     watched_key_file: Option<(PathBuf, Keyring)>,
     mode: ModeVersion,
-    store: Option<Arc<SnapshotStore>>,
-    history: History,
+    snapshot_store: Option<Arc<SnapshotStore>>,
+    history: CoverageHistory,
     /// The files of counts to restore, with their suffixes.
-    snapshots: Vec<(&'static str, VerifiedSnapshot)>,
-    limits: LimitChanges,
+    snapshots_to_restore: Vec<(&'static str, VerifiedSnapshot)>,
+    limit_changes: LimitChanges,
 }
 
 /// The channel ends that the gossip thread owns.
@@ -75,7 +75,7 @@ struct Channels {
     view: watch::Receiver<Arc<ClusterView>>,
     mode: watch::Receiver<ModeVersion>,
     to_membership: mpsc::Sender<MembershipCommand>,
-    commands: mpsc::Receiver<DriverCommand>,
+    driver_commands: mpsc::Receiver<DriverCommand>,
     peer_queries: mpsc::Sender<PeerQuery>,
     legacy_replicas: LegacyReplicas,
     signals: Signals,
@@ -88,7 +88,7 @@ impl GossipThread {
         config: &Config,
         me: ReplicaId,
         advertise: SocketAddr,
-        envelope: Arc<ArcSwap<Envelope>>,
+        envelope: Arc<ArcSwap<DatagramCipher>>,
         watched_keys: Option<(PathBuf, Keyring)>,
     ) -> Self {
         let mode = ModeVersion::configured(config.sync.mode);
@@ -115,7 +115,7 @@ impl GossipThread {
             replication: replication_config(config),
             lease_wait_max: config.sync.confirmation_wait,
             roster: roster_config(config),
-            datagram_bytes: config.sync.datagram_bytes,
+            datagram_bytes_max: config.sync.datagram_bytes,
             needs_dns_majority: config.bounded.min_roster_by_dns,
             peer_sources: DiscoveryConfig::new(config),
             join_grace: config.cluster.join_grace,
@@ -123,30 +123,30 @@ impl GossipThread {
             envelope,
             watched_key_file: watched_keys,
             mode,
-            store: None,
-            history: History::new(wall_clock()),
-            snapshots: Vec::new(),
-            limits: LimitChanges::default(),
+            snapshot_store: None,
+            history: CoverageHistory::new(wall_clock()),
+            snapshots_to_restore: Vec::new(),
+            limit_changes: LimitChanges::default(),
         }
     }
 
     /// Loads the initial state from the files in `store`. Blocks.
-    pub(super) fn restore(&mut self, store: SnapshotStore, limiter: &Limiter) {
+    pub(super) fn restore_from_store(&mut self, store: SnapshotStore, limiter: &Limiter) {
         let read = |file| Reader::new(BufReader::new(file));
         let load = |suffix| Some((suffix, store.load(suffix, read)?));
         let (snapshot, now) = (load(""), wall_clock());
         match &snapshot {
             Some((_, reader)) => {
-                self.limits = LimitChanges::from_text(&reader.head().limits).unwrap_or_default();
+                self.limit_changes = LimitChanges::from_text(&reader.head().limits).unwrap_or_default();
             }
             None => info!("starting without a snapshot"),
         }
         let written_at = snapshot.as_ref().map(|(_, reader)| reader.head().written_at);
         self.history = store.resume_history(&self.membership.me, written_at.unwrap_or_default(), now);
-        self.snapshots
-            .extend(snapshot.into_iter().chain(load(PREVIOUS_SUFFIX)));
-        store.restore_clients(limiter, now);
-        self.store = Some(Arc::new(store));
+        self.snapshots_to_restore
+            .extend(snapshot.into_iter().chain(load(ENDED_WINDOWS_SUFFIX)));
+        store.restore_client_overrides(limiter, now);
+        self.snapshot_store = Some(Arc::new(store));
     }
 
     /// Starts the thread on `socket`.
@@ -161,7 +161,7 @@ impl GossipThread {
         let status = Arc::new(ArcSwap::from_pointee(ClusterStatus::default()));
         let (view_sender, view) = watch::channel(Arc::new(ClusterView::default()));
         let (mode_sender, mode) = watch::channel(self.mode);
-        let (limits_sender, limits) = watch::channel(Arc::new(self.limits.clone()));
+        let (limits_sender, limits) = watch::channel(Arc::new(self.limit_changes.clone()));
         let problems = watch::Sender::default();
         let credentials = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
@@ -170,24 +170,24 @@ impl GossipThread {
         let (inquiry_sender, inquiries) = mpsc::channel(QUEUED_QUERIES_MAX);
         let handle = ClusterHandle {
             limiter: AssertUnwindSafe(Arc::clone(&limiter)),
-            snapshot_store: self.store.clone(),
-            history: Mutex::new(self.history.clone()),
+            snapshot_store: self.snapshot_store.clone(),
+            coverage_history: Mutex::new(self.history.clone()),
             legacy_replicas: Arc::default(),
             peer_queries: Mutex::new(Some(inquiries)),
             address: self.membership.advertise,
             cluster_id: self.membership.cluster_id.clone(),
-            envelope: Arc::clone(&self.envelope),
+            datagram_cipher: Arc::clone(&self.envelope),
             flusher: signals.flusher.clone(),
             status: Arc::clone(&status),
             lease_health: Arc::default(),
             view: view.clone(),
             mode: mode.clone(),
-            limits,
-            problems: problems.subscribe(),
+            limit_changes: limits,
+            problems_by_replica: problems.subscribe(),
             credential_digests: credentials.subscribe(),
             ready: signals.ready.subscribe(),
             exit_result: outcome,
-            membership: membership_sender.clone(),
+            membership_commands: membership_sender.clone(),
             driver: driver_sender,
         };
         let channels = Channels {
@@ -196,14 +196,14 @@ impl GossipThread {
                 limits: limits_sender,
                 view: view_sender,
                 legacy_replicas: Arc::clone(&handle.legacy_replicas),
-                problems,
+                problems_by_replica: problems,
                 credential_digests: credentials,
                 commands: membership_commands,
             },
             view,
             mode,
             to_membership: membership_sender,
-            commands: driver_commands,
+            driver_commands,
             peer_queries: inquiry_sender,
             legacy_replicas: Arc::clone(&handle.legacy_replicas),
             signals,
@@ -213,7 +213,7 @@ impl GossipThread {
         let body = move || {
             // A panic must not leave a node that serves requests but no longer gossips.
             let run = AssertUnwindSafe(|| runtime.block_on(self.run(socket, limiter, channels)));
-            let outcome: GossipResult = match catch_unwind(run) {
+            let outcome: GossipExitResult = match catch_unwind(run) {
                 Ok(result) => result.map_err(|reason| format!("{reason:#}").into()),
                 Err(_) => Err("it panicked; the message is above".into()),
             };
@@ -233,7 +233,7 @@ impl GossipThread {
         let me = self.membership.me.clone();
         let advertise = self.membership.advertise;
         let cluster_id = self.membership.cluster_id.clone();
-        let transport = Transport::new(socket, Arc::clone(&self.envelope), self.datagram_bytes)?;
+        let transport = Transport::new(socket, Arc::clone(&self.envelope), self.datagram_bytes_max)?;
         let transport = Arc::new(transport);
         let (inbox_sender, inbox) = mpsc::channel(INBOX_MESSAGES_MAX);
         let bypass = FilterBypass::default();
@@ -262,15 +262,19 @@ impl GossipThread {
         );
         let seed = rand::rngs::StdRng::from_os_rng().next_u64();
         let receiver = Receiver::new(Arc::clone(&transport), &me);
-        let message_bytes = self.datagram_bytes.saturating_sub(Envelope::OVERHEAD_BYTES);
+        let message_bytes = self
+            .datagram_bytes_max
+            .saturating_sub(DatagramCipher::OVERHEAD_BYTES);
         let (older, inquiries) = (channels.legacy_replicas, channels.peer_queries);
-        let clients = ClientDriver::new(&me, Arc::clone(&limiter), message_bytes, older, inquiries);
+        let clients = ClientSyncDriver::new(&me, Arc::clone(&limiter), message_bytes, older, inquiries);
         let mut replication = Replication::new(me, Arc::clone(limiter.counters()), self.replication, seed);
         replication.set_bounded(Arc::clone(escrow.shares()));
         replication.set_confirmation_patience(self.lease_wait_max);
         let discovery_task = discovery.run(channels.view.clone(), membership.chitchat(), clock);
-        for (suffix, found) in self.snapshots {
-            if let (Err(error), Some(store)) = (restore_rows(found, &mut replication, clock), &self.store) {
+        for (suffix, found) in self.snapshots_to_restore {
+            if let (Err(error), Some(store)) =
+                (restore_rows(found, &mut replication, clock), &self.snapshot_store)
+            {
                 let _ = store.quarantine(suffix, &error);
             }
         }
@@ -278,16 +282,16 @@ impl GossipThread {
             pending_flush_ticket: None,
             replication,
             escrow,
-            clients,
+            client_sync_driver: clients,
             receiver,
             sender: Sender::new(Arc::clone(&transport)),
             transport,
             membership_inbox: inbox_sender,
-            to_membership: channels.to_membership,
+            membership_commands: channels.to_membership,
             view: channels.view,
             discovery: found,
-            starts_bounded: self.has_bounded_rules,
-            commands: channels.commands,
+            starts_in_bounded_mode: self.has_bounded_rules,
+            commands: channels.driver_commands,
             flusher: channels.signals.flusher,
             clock,
             readiness: Readiness::new(channels.signals.ready, false, self.join_grace),
@@ -296,7 +300,7 @@ impl GossipThread {
             next_status_at: Duration::ZERO,
             leave_reply: None,
         };
-        driver.handle_discovery();
+        driver.apply_discovery_status();
         // Dropping the set aborts its remaining tasks when this function returns.
         let mut background = tokio::task::JoinSet::new();
         background.spawn(discovery_task);
@@ -328,7 +332,7 @@ fn restore_rows(
 }
 
 fn replication_config(config: &Config) -> ReplicationConfig {
-    let overhead = Envelope::OVERHEAD_BYTES + fragment::FRAME_HEADER.len();
+    let overhead = DatagramCipher::OVERHEAD_BYTES + fragment::FRAME_HEADER.len();
     let default = ReplicationConfig::default();
     let payload_bytes = config.sync.datagram_bytes.saturating_sub(overhead);
     ReplicationConfig {
@@ -338,7 +342,7 @@ fn replication_config(config: &Config) -> ReplicationConfig {
         min_replicas: config.sync.min_replicas,
         max_clock_skew: config.sync.max_clock_skew,
         // Independent of the current mode, which may change while rows are stored.
-        grace: weir_core::bounded::grace(default.grace, config.bounded.skew),
+        grace: weir_core::bounded::row_retention(default.grace, config.bounded.skew),
         ..default
     }
 }

@@ -99,7 +99,7 @@ impl Keeper {
     }
 
     pub async fn write(&self, now: UnixMillis) {
-        self.0.write(now).await;
+        self.0.write_logging_errors(now).await;
     }
 
     #[must_use]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use weir_config as current;
 use weir_core::replica::NodeId;
-use weir_core::{HeaderSettings, IpPrefixes, OverflowPolicy, Rule, Selector, SyncMode, Windows};
+use weir_core::{HeaderSettings, IpPrefixes, OverflowPolicy, Rule, Selector, SyncMode, WindowLimits};
 
 use super::Convert;
 use crate::config::{
@@ -68,7 +68,7 @@ released_struct! {
     added {
         tenancy: current::TenancyConfig::default(),
         counter_names: current::CounterNames::default(),
-        extensions: current::Extensions::default(),
+        extensions: current::ExtraRouteAndConsumerSettings::default(),
         downstream: current::DownstreamConfig::default(),
         secret_files: Vec::new(),
         table_size_origin: current::TableSizeOrigin::default(),
@@ -162,18 +162,18 @@ impl Config {
     /// Returns whether any rule shares its counters with peers.
     #[must_use]
     pub fn counts_together(&self) -> bool {
-        self.current().shares_counters()
+        self.current().has_replicated_rules()
     }
 
     /// Returns the reason why the cluster cannot switch to `mode`, if there is one.
     #[must_use]
     pub fn objection_to(&self, mode: SyncMode) -> Option<String> {
-        self.current().mode_conflict(mode)
+        self.current().describe_sync_mode_conflict(mode)
     }
 
     /// Returns the reason why the runtime limits `live` are invalid in `mode`, if there is one.
     #[must_use]
-    pub fn objection_to_live(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
+    pub fn objection_to_live(&self, live: &[(String, WindowLimits)], mode: SyncMode) -> Option<String> {
         self.current().override_conflict(live, mode)
     }
 
@@ -186,7 +186,7 @@ impl Config {
         rule: &Rule,
         windows: &[String],
         mode: SyncMode,
-    ) -> Result<Windows, String> {
+    ) -> Result<WindowLimits, String> {
         self.current().check_rule_windows(rule, windows, mode)
     }
 

@@ -30,7 +30,7 @@ impl Source {
     fn current(&self) -> current::ConfigSource {
         let load = Arc::clone(&self.load);
         current::ConfigSource {
-            load: to_config_loader(move || load().map(Settings::from)),
+            loader: to_config_loader(move || load().map(Settings::from)),
             file: self.file.clone(),
         }
     }
@@ -73,10 +73,10 @@ impl Gateway {
     ) -> anyhow::Result<Ending> {
         let hangups = Hangups::heeded()?;
         let source = current::ConfigSource {
-            load: to_config_loader(load),
+            loader: to_config_loader(load),
             file: files,
         };
-        current::Gateway::run_with_signals((source.load)()?, &source, hangups)
+        current::Gateway::run_with_signals((source.loader)()?, &source, hangups)
     }
 
     /// Like [`Gateway::run_with`], but starts with `config` and reloads from `source`.
@@ -98,7 +98,7 @@ impl Gateway {
     /// Returns the bound addresses.
     #[must_use]
     pub fn addresses(&self) -> &Addresses {
-        self.0.addresses()
+        self.0.bound_addresses()
     }
 
     /// Applies the configuration that `load` returns, and returns whether that succeeded. Otherwise nothing changes, and the log

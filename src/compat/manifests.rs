@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde_json::{Map, Value};
 use weir_kubernetes as current;
-use weir_kubernetes::{ControllerOptions, ManifestReport, Name, NginxConfigMap, ReservedNames};
+use weir_kubernetes::{ControllerOptions, ManifestReport, Name, NginxConfigMap, ReservedConfigNames};
 
 use super::Convert;
 
@@ -54,7 +54,7 @@ released_struct! {
         pub service_spec: Map<String, Value>,
         pub service_annotations: BTreeMap<String, String>,
         pub address: IpAddr,
-        pub reserved_names: ReservedNames,
+        pub reserved_names: ReservedConfigNames,
         pub reserved_ports: BTreeSet<u16>,
         pub has_system_roots: bool,
         pub conflicting_overrides: BTreeSet<String>,

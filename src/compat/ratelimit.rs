@@ -40,7 +40,7 @@ impl RatelimitService {
     }
 
     pub fn follower(&self) -> impl Fn(&Config) + Send + 'static {
-        let follower = self.0.reloader();
+        let follower = self.0.reload_callback();
         move |config| follower(&config.current())
     }
 

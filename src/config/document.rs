@@ -21,31 +21,31 @@ pub struct Item {
     kind: ItemKind,
     /// This scalar with its environment variable references, for writing to a configuration file. `None` if it has no
     /// references.
-    secret: Option<Box<Secret>>,
+    interpolated: Option<Box<InterpolatedString>>,
 }
 
 /// A string in which some parts are the values of environment variables.
 #[derive(Clone, Debug, Default)]
-pub struct Secret {
+pub struct InterpolatedString {
     /// The text with the values filled in.
     pub text: String,
     /// The byte range and variable name of each such part of `text`, from left to right.
-    pub variables: Vec<(Range<usize>, String)>,
+    pub variable_spans: Vec<(Range<usize>, String)>,
 }
 
 /// Compares only the expanded text, which alone determines the behavior.
-impl PartialEq for Secret {
+impl PartialEq for InterpolatedString {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
     }
 }
 
-impl Secret {
+impl InterpolatedString {
     /// Returns a text without variables.
     pub fn literal(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
-            variables: Vec::new(),
+            variable_spans: Vec::new(),
         }
     }
 
@@ -53,14 +53,15 @@ impl Secret {
     pub fn push_variable(&mut self, name: &str, value: &str) {
         let start = self.text.len();
         self.text.push_str(value);
-        self.variables.push((start..self.text.len(), name.to_owned()));
+        self.variable_spans
+            .push((start..self.text.len(), name.to_owned()));
     }
 
     /// Returns this text followed by `other`.
     pub fn concat(mut self, other: Self) -> Self {
         let offset = self.text.len();
-        let moved = other.variables.into_iter();
-        self.variables
+        let moved = other.variable_spans.into_iter();
+        self.variable_spans
             .extend(moved.map(|(range, name)| (range.start + offset..range.end + offset, name)));
         self.text.push_str(&other.text);
         self
@@ -124,21 +125,21 @@ impl Item {
             origin: origin.clone(),
             comments: Vec::new(),
             kind,
-            secret: None,
+            interpolated: None,
         }
     }
 
     /// Creates a scalar that a configuration file writes with variable references.
     #[doc(hidden)]
-    pub fn secret(origin: &Origin, secret: Secret) -> Self {
-        Self::text(origin, &secret.text).with_references(secret)
+    pub fn interpolated(origin: &Origin, secret: InterpolatedString) -> Self {
+        Self::text(origin, &secret.text).with_variable_references(secret)
     }
 
     /// Attaches `secret`, so that the YAML output has its variable references instead of this scalar's text. Does nothing if
     /// `secret` has no variable.
     #[doc(hidden)]
-    pub fn with_references(mut self, secret: Secret) -> Self {
-        self.secret = (!secret.variables.is_empty()).then(|| Box::new(secret));
+    pub fn with_variable_references(mut self, secret: InterpolatedString) -> Self {
+        self.interpolated = (!secret.variable_spans.is_empty()).then(|| Box::new(secret));
         self
     }
 
@@ -147,12 +148,13 @@ impl Item {
         &mut self,
         context: P,
         child: &impl Fn(P, &str) -> Option<P>,
-        write: &impl Fn(P, &Secret) -> Option<String>,
+        write: &impl Fn(P, &InterpolatedString) -> Option<String>,
     ) {
         match &mut self.kind {
             ItemKind::Text(text) => {
-                let secret = self.secret.take();
-                let secret = secret.map_or_else(|| Secret::literal(text.as_str()), |secret| *secret);
+                let secret = self.interpolated.take();
+                let secret =
+                    secret.map_or_else(|| InterpolatedString::literal(text.as_str()), |secret| *secret);
                 if let Some(written) = write(context, &secret) {
                     *text = written;
                 }
@@ -252,7 +254,7 @@ impl Item {
 
     /// Appends to the list under `key` the `names` that it lacks, ignoring case. Creates the list if needed.
     #[doc(hidden)]
-    pub fn extend(&mut self, key: &str, names: impl IntoIterator<Item = String>) {
+    pub fn append_missing_names(&mut self, key: &str, names: impl IntoIterator<Item = String>) {
         let mut items = match self.get(key).map(|item| &item.kind) {
             Some(ItemKind::List(items)) => items.clone(),
             _ => Vec::new(),
@@ -312,17 +314,17 @@ impl Item {
             if !matches!(item.kind, ItemKind::Text(_)) || !item.comments.is_empty() {
                 text.push('\n');
             }
-            item.write_entry(&mut text, key, 0);
+            item.write_map_entry(&mut text, key, 0);
         }
         text
     }
 
-    fn write_entry(&self, text: &mut String, key: &str, indent: usize) {
+    fn write_map_entry(&self, text: &mut String, key: &str, indent: usize) {
         write_comments(text, &self.comments, indent);
         let _ = write!(text, "{:indent$}{}:", "", format_scalar(key));
         let is_text = matches!(self.kind, ItemKind::Text(_));
         let fits = |line: &String| is_text || indent + key.len() + line.len() < LINE_CHARS_MAX;
-        if let Some(line) = self.to_inline().filter(fits) {
+        if let Some(line) = self.to_inline_yaml().filter(fits) {
             let _ = writeln!(text, " {line}");
             return;
         }
@@ -331,7 +333,7 @@ impl Item {
             ItemKind::Text(_) => {}
             ItemKind::Section(entries) => {
                 for (key, item) in entries {
-                    item.write_entry(text, key, indent + 2);
+                    item.write_map_entry(text, key, indent + 2);
                 }
             }
             ItemKind::List(items) => {
@@ -339,28 +341,28 @@ impl Item {
                     if at > 0 && indent == 0 {
                         text.push('\n');
                     }
-                    item.write_element(text, indent + 2);
+                    item.write_list_element(text, indent + 2);
                 }
             }
         }
     }
 
-    fn write_element(&self, text: &mut String, indent: usize) {
+    fn write_list_element(&self, text: &mut String, indent: usize) {
         write_comments(text, &self.comments, indent);
         let mut inner = String::new();
         match &self.kind {
-            ItemKind::Section(entries) if self.to_inline().is_none() || indent == 2 => {
+            ItemKind::Section(entries) if self.to_inline_yaml().is_none() || indent == 2 => {
                 for (key, item) in entries {
-                    item.write_entry(&mut inner, key, indent + 2);
+                    item.write_map_entry(&mut inner, key, indent + 2);
                 }
             }
-            ItemKind::List(items) if self.to_inline().is_none() => {
+            ItemKind::List(items) if self.to_inline_yaml().is_none() => {
                 items
                     .iter()
-                    .for_each(|item| item.write_element(&mut inner, indent + 2));
+                    .for_each(|item| item.write_list_element(&mut inner, indent + 2));
             }
             _ => {
-                let line = self.to_inline().unwrap_or_default();
+                let line = self.to_inline_yaml().unwrap_or_default();
                 let _ = writeln!(inner, "{:1$}{line}", "", indent + 2);
             }
         }
@@ -380,7 +382,7 @@ impl Item {
     }
 
     /// Returns the value on one line, if that is easy to read and no nested value has a comment.
-    fn to_inline(&self) -> Option<String> {
+    fn to_inline_yaml(&self) -> Option<String> {
         if self.depth() > INLINE_DEPTH_MAX {
             return None;
         }
@@ -402,7 +404,7 @@ impl Item {
     }
 
     fn to_nested_inline(&self) -> Option<String> {
-        self.to_inline().filter(|_| self.comments.is_empty())
+        self.to_inline_yaml().filter(|_| self.comments.is_empty())
     }
 }
 
@@ -504,7 +506,7 @@ mod tests {
                 document.put(format!("k{at}"), item);
             }
             let text = document.to_yaml();
-            let read = crate::load::yaml_parser::parse("t", &text, crate::load::yaml_parser::FILE_BOUNDS);
+            let read = crate::load::yaml_parser::parse("t", &text, crate::load::yaml_parser::FILE_SIZE_LIMITS);
             let read = read.map_err(|error| TestCaseError::fail(format!("{error}\n{text}")))?;
             prop_assert_eq!(to_plain_json(&read), to_plain_json(&document.into_node()), "{}", text);
         }

@@ -93,10 +93,10 @@ pub use model::upstreams::upstream::{
     UpstreamTls,
 };
 pub use operations::cluster_digest::identity_keys_differ;
-pub use operations::quota::{CredentialType, QuotaOmission, QuotaRule};
+pub use operations::quota::{CredentialType, QuotaOmissionReason, QuotaRule};
 pub use reference::json_schema::json_schema;
 pub use reference::rule_object::{rule_from_object, rule_object_schema};
-pub use sections::rules::bounded_mode::LONG_WINDOW;
+pub use sections::rules::bounded_mode::LONG_WINDOW_THRESHOLD;
 pub use text::scalars::sanitize_for_message;
 pub use tree::{MapEntry, Node, Value};
 pub use weir_auth::pem::PemSource;
@@ -108,14 +108,15 @@ pub use load::secrets::SecretSources;
 #[doc(hidden)]
 pub use model::counter_names::CounterNames;
 #[doc(hidden)]
-pub use model::extensions::Extensions;
+pub use model::extensions::ExtraRouteAndConsumerSettings;
 #[doc(hidden)]
 pub use model::rules::definition::RuleDefinition;
 #[doc(hidden)]
 pub use model::rules::headers::{rule_headers, selector_headers};
 #[doc(hidden)]
 pub use model::rules::selection::{
-    DenyReason, KnownClient, OnMissingKey, RuleMatch, RuleSelection, SelectableRule, select,
+    ClientAttributes, DenyReason, OnMissingKey, RuleMatch, RuleSelection, SelectableRule,
+    for_each_applicable_rule,
 };
 #[doc(hidden)]
 pub use model::rules::selector::RuleSelector;

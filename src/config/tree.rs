@@ -75,13 +75,13 @@ impl Node {
         }
     }
 
-    pub(crate) fn scalars(origin: &Origin, texts: &[String]) -> Self {
+    pub(crate) fn scalar_list(origin: &Origin, texts: &[String]) -> Self {
         let nodes = texts.iter().map(|text| Self::scalar(origin.clone(), text));
         Self::list(origin.clone(), nodes.collect())
     }
 
     /// Describes the type of the value, for error messages.
-    pub fn kind(&self) -> &'static str {
+    pub fn describe_kind(&self) -> &'static str {
         match self.value {
             Value::Null => "no value",
             Value::Scalar(_) => "a single value",
@@ -94,7 +94,7 @@ impl Node {
     pub(crate) fn not_mapping_error(&self) -> ConfigError {
         ConfigError::new(
             self.origin.clone(),
-            format!("expected a mapping, found {}", self.kind()),
+            format!("expected a mapping, found {}", self.describe_kind()),
             "add indented `KEY: VALUE` lines below it",
         )
     }

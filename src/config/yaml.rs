@@ -11,20 +11,20 @@ use thiserror::Error;
 /// Deepest nesting. The schemas in large Kubernetes CRDs reach about 30 levels.
 const DEPTH_MAX: usize = 64;
 /// The maximum number of values that anchors and aliases may copy: twenty shared settings for each of 100,000 consumers.
-const COPIED_VALUES_MAX: usize = 2_000_000;
+const ALIAS_COPIED_VALUES_MAX: usize = 2_000_000;
 /// The maximum bytes of text that aliases may copy: a certificate chain for each of 10,000 upstreams.
-const COPIED_BYTES_MAX: usize = 64 << 20;
-/// The maximum text that aliases may copy, as a multiple of [`Bounds::bytes`]. For small inputs this is stricter than
-/// [`COPIED_BYTES_MAX`].
-const COPIED_BYTES_FACTOR: usize = 8;
+const ALIAS_COPIED_BYTES_MAX: usize = 64 << 20;
+/// The maximum text that aliases may copy, as a multiple of [`Bounds::bytes_max`]. For small inputs this is stricter than
+/// [`ALIAS_COPIED_BYTES_MAX`].
+const ALIAS_EXPANSION_FACTOR_MAX: usize = 8;
 
 /// The size limits of one kind of input.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
     /// The maximum length of the text.
-    pub bytes: usize,
+    pub bytes_max: usize,
     /// The maximum number of scalars, lists and mappings, after expanding aliases.
-    pub nodes: usize,
+    pub nodes_max: usize,
 }
 
 /// The error for a YAML text that exceeds a size limit.
@@ -32,34 +32,34 @@ pub struct Bounds {
 pub enum BoundError {
     /// The text is too long.
     #[error("the file is larger than {0} bytes")]
-    Size(usize),
+    TooLarge(usize),
     /// The nesting is too deep, including that of expanded aliases.
     #[error("YAML nesting exceeds {DEPTH_MAX} levels")]
-    Depth,
+    TooDeep,
     /// There are too many values.
     #[error("the file has more than {0} values after expanding aliases")]
-    Values(usize),
+    TooManyValues(usize),
     /// Aliases copy too much text.
     #[error("YAML aliases expand to more than {0} bytes")]
-    AliasText(usize),
+    AliasExpansionTooLarge(usize),
 }
 
 /// Tracks how much of its [`Bounds`] one input has used. An input may consist of several texts and documents.
 #[derive(Debug)]
 pub struct Budget {
     bounds: Bounds,
-    bytes: usize,
-    values: usize,
-    copied_size: ExpandedSize,
+    used_bytes: usize,
+    value_count: usize,
+    alias_copied_size: ExpandedSize,
     /// The unfinished lists and mappings, each with its anchor.
     open_collections: Vec<(usize, ExpandedSize)>,
-    anchors: HashMap<usize, ExpandedSize>,
+    sizes_by_anchor: HashMap<usize, ExpandedSize>,
 }
 
 /// The expanded size of a value.
 #[derive(Clone, Copy, Debug, Default)]
 struct ExpandedSize {
-    values: usize,
+    value_count: usize,
     bytes: usize,
     depth: usize,
 }
@@ -70,11 +70,11 @@ impl Budget {
     pub fn new(bounds: Bounds) -> Self {
         Self {
             bounds,
-            bytes: 0,
-            values: 0,
-            copied_size: ExpandedSize::default(),
+            used_bytes: 0,
+            value_count: 0,
+            alias_copied_size: ExpandedSize::default(),
             open_collections: Vec::new(),
-            anchors: HashMap::new(),
+            sizes_by_anchor: HashMap::new(),
         }
     }
 
@@ -83,7 +83,7 @@ impl Budget {
     /// # Errors
     /// The bound that is exceeded, and the line.
     pub fn check(&mut self, text: &str) -> Result<(), (BoundError, usize)> {
-        self.begin_text(text).map_err(|exceeded| (exceeded, 1))?;
+        self.count_text_bytes(text).map_err(|exceeded| (exceeded, 1))?;
         let mut events = Parser::new_from_str(text).map_while(Result::ok);
         events.try_for_each(|(event, span)| {
             self.count_event(&event)
@@ -92,12 +92,12 @@ impl Budget {
     }
 
     /// Starts `text`, whose events are then passed to [`Self::count_event`].
-    pub(crate) fn begin_text(&mut self, text: &str) -> Result<(), BoundError> {
+    pub(crate) fn count_text_bytes(&mut self, text: &str) -> Result<(), BoundError> {
         self.open_collections.clear();
-        self.anchors.clear();
-        self.bytes += text.len();
-        if self.bytes > self.bounds.bytes {
-            return Err(BoundError::Size(self.bounds.bytes));
+        self.sizes_by_anchor.clear();
+        self.used_bytes += text.len();
+        if self.used_bytes > self.bounds.bytes_max {
+            return Err(BoundError::TooLarge(self.bounds.bytes_max));
         }
         Ok(())
     }
@@ -105,7 +105,7 @@ impl Budget {
     /// Counts an event before the reader acts on it.
     pub(crate) fn count_event(&mut self, event: &Event<'_>) -> Result<(), BoundError> {
         let one = |bytes| ExpandedSize {
-            values: 1,
+            value_count: 1,
             bytes,
             depth: 0,
         };
@@ -128,8 +128,8 @@ impl Budget {
             },
             Event::Alias(anchor) => {
                 // The reader rejects an alias of an unfinished value.
-                let extent = self.anchors.get(anchor).copied().unwrap_or_default();
-                self.count_copy(extent.values, extent.bytes)?;
+                let extent = self.sizes_by_anchor.get(anchor).copied().unwrap_or_default();
+                self.count_alias_copy(extent.value_count, extent.bytes)?;
                 self.check_depth(extent.depth)?;
                 self.add_to_parent(extent);
                 Ok(())
@@ -142,8 +142,8 @@ impl Budget {
         self.add_values(1)?;
         if anchor > 0 {
             // Readers keep a copy of each anchored value, which shares its text.
-            self.count_copy(extent.values, 0)?;
-            self.anchors.insert(anchor, extent);
+            self.count_alias_copy(extent.value_count, 0)?;
+            self.sizes_by_anchor.insert(anchor, extent);
         }
         self.add_to_parent(extent);
         Ok(())
@@ -151,37 +151,38 @@ impl Budget {
 
     fn add_to_parent(&mut self, child: ExpandedSize) {
         if let Some((_, parent)) = self.open_collections.last_mut() {
-            parent.values += child.values;
+            parent.value_count += child.value_count;
             parent.bytes += child.bytes;
             parent.depth = parent.depth.max(child.depth);
         }
     }
 
-    fn count_copy(&mut self, values: usize, bytes: usize) -> Result<(), BoundError> {
+    fn count_alias_copy(&mut self, values: usize, bytes: usize) -> Result<(), BoundError> {
         self.add_values(values)?;
-        self.copied_size.values += values;
-        self.copied_size.bytes += bytes;
-        let bytes_max = COPIED_BYTES_MAX.min(self.bounds.bytes.saturating_mul(COPIED_BYTES_FACTOR));
-        if self.copied_size.values > COPIED_VALUES_MAX {
-            Err(BoundError::Values(COPIED_VALUES_MAX))
-        } else if bytes > 0 && self.copied_size.bytes > bytes_max {
-            Err(BoundError::AliasText(bytes_max))
+        self.alias_copied_size.value_count += values;
+        self.alias_copied_size.bytes += bytes;
+        let bytes_max =
+            ALIAS_COPIED_BYTES_MAX.min(self.bounds.bytes_max.saturating_mul(ALIAS_EXPANSION_FACTOR_MAX));
+        if self.alias_copied_size.value_count > ALIAS_COPIED_VALUES_MAX {
+            Err(BoundError::TooManyValues(ALIAS_COPIED_VALUES_MAX))
+        } else if bytes > 0 && self.alias_copied_size.bytes > bytes_max {
+            Err(BoundError::AliasExpansionTooLarge(bytes_max))
         } else {
             Ok(())
         }
     }
 
     fn add_values(&mut self, values: usize) -> Result<(), BoundError> {
-        self.values += values;
-        if self.values > self.bounds.nodes {
-            return Err(BoundError::Values(self.bounds.nodes));
+        self.value_count += values;
+        if self.value_count > self.bounds.nodes_max {
+            return Err(BoundError::TooManyValues(self.bounds.nodes_max));
         }
         Ok(())
     }
 
     fn check_depth(&self, added: usize) -> Result<(), BoundError> {
         if self.open_collections.len() + added > DEPTH_MAX {
-            return Err(BoundError::Depth);
+            return Err(BoundError::TooDeep);
         }
         Ok(())
     }
@@ -216,8 +217,8 @@ mod tests {
     use super::*;
 
     const SMALL_BOUNDS: Bounds = Bounds {
-        bytes: 1000,
-        nodes: 200,
+        bytes_max: 1000,
+        nodes_max: 200,
     };
 
     fn check(text: &str) -> Result<(), BoundError> {
@@ -238,14 +239,14 @@ mod tests {
         let aliased = |levels| format!("[&a {}, {}]", nested_yaml(32, "x"), nested_yaml(levels, "*a"));
         let list = |items: usize| nested_yaml(1, &"a,".repeat(items));
         for (within, beyond, exceeded) in [
-            ("x".repeat(1000), "x".repeat(1001), BoundError::Size(1000)),
-            (nested_yaml(64, "x"), nested_yaml(65, "x"), BoundError::Depth),
-            (aliased(31), aliased(32), BoundError::Depth),
-            (list(199), list(200), BoundError::Values(200)),
+            ("x".repeat(1000), "x".repeat(1001), BoundError::TooLarge(1000)),
+            (nested_yaml(64, "x"), nested_yaml(65, "x"), BoundError::TooDeep),
+            (aliased(31), aliased(32), BoundError::TooDeep),
+            (list(199), list(200), BoundError::TooManyValues(200)),
             (
                 aliased_yaml(500, 16),
                 aliased_yaml(500, 17),
-                BoundError::AliasText(8000),
+                BoundError::AliasExpansionTooLarge(8000),
             ),
         ] {
             assert_eq!((check(&within), check(&beyond)), (Ok(()), Err(exceeded)));
@@ -256,7 +257,10 @@ mod tests {
     fn the_texts_of_one_input_share_a_budget() {
         let (mut budget, text) = (Budget::new(SMALL_BOUNDS), aliased_yaml(200, 30));
         assert_eq!(budget.check(&text), Ok(()));
-        assert_eq!(budget.check(&text), Err((BoundError::AliasText(8000), 1)));
+        assert_eq!(
+            budget.check(&text),
+            Err((BoundError::AliasExpansionTooLarge(8000), 1))
+        );
     }
 
     #[test]

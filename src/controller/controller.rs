@@ -26,7 +26,7 @@ use crate::reflector::{
 use crate::status_writer::{ServiceOwnership, StatusWriter, WriteHistory};
 
 /// The maximum time that shutdown waits for the Lease to be released.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+const LEASE_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The error from starting the controller.
 #[derive(Debug, Error)]
@@ -45,7 +45,7 @@ pub struct Handle {
     sync_state: watch::Receiver<SyncState>,
     metrics: Arc<ApiserverMetrics>,
     release_lease: Arc<Notify>,
-    refresh: Arc<Notify>,
+    retranslate: Arc<Notify>,
     stop: oneshot::Sender<()>,
     /// Closes when the thread has ended.
     thread_ended: oneshot::Receiver<()>,
@@ -65,8 +65,8 @@ impl Handle {
     }
 
     /// Translates the objects again, even if they have not changed.
-    pub fn refresh(&self) {
-        self.refresh.notify_one();
+    pub fn retranslate(&self) {
+        self.retranslate.notify_one();
     }
 
     /// Releases the Lease, so that another node can become leader at once. This node keeps watching the objects.
@@ -120,8 +120,8 @@ pub fn start_controller(
         find_references: Box::new(references),
         metrics: Arc::clone(&metrics),
         sync_state: state_sender,
-        release_lease: Arc::clone(&resign),
-        refresh: Arc::clone(&refresh),
+        release_lease_signal: Arc::clone(&resign),
+        retranslate_signal: Arc::clone(&refresh),
     };
     let body = move || {
         let run = AssertUnwindSafe(|| runtime.block_on(thread.run(stopped)));
@@ -140,7 +140,7 @@ pub fn start_controller(
         sync_state,
         metrics,
         release_lease: resign,
-        refresh,
+        retranslate: refresh,
         stop,
         thread_ended: ended,
     })
@@ -154,8 +154,8 @@ struct Controller {
     find_references: ReferencesFn,
     metrics: Arc<ApiserverMetrics>,
     sync_state: watch::Sender<SyncState>,
-    release_lease: Arc<Notify>,
-    refresh: Arc<Notify>,
+    release_lease_signal: Arc<Notify>,
+    retranslate_signal: Arc<Notify>,
 }
 
 impl Controller {
@@ -163,7 +163,7 @@ impl Controller {
         let (namespace, timing) = (&self.options.namespace, self.options.timing);
         let leader = self.options.leader.as_ref();
         let cache = self.options.cache_file.map(ObjectCache);
-        let sources = WatchSource::all(&self.options.namespaces, namespace);
+        let sources = WatchSource::all_for_namespaces(&self.options.watched_namespaces, namespace);
         let (event_sender, events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
         let watchers = sources.iter().map(|source| {
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
@@ -181,9 +181,9 @@ impl Controller {
         };
         let loader = ReferenceLoader {
             find_references: self.find_references,
-            fetches,
+            fetch_requests: fetches,
         };
-        let publishing = publisher::publish(
+        let publishing = publisher::publish_snapshots(
             (Store::new(sources), loader),
             events,
             snapshot_sender,
@@ -193,7 +193,7 @@ impl Controller {
         );
         let reconciling = reconcile(
             snapshots.clone(),
-            (self.translate, self.refresh),
+            (self.translate, self.retranslate_signal),
             result_sender,
             self.sync_state,
             Arc::clone(&self.metrics),
@@ -201,7 +201,7 @@ impl Controller {
         let caching = publisher::update_cache(snapshots.clone(), cache, timing);
         let (until_sender, lease_until) = watch::channel(None);
         let mut lease = leader.map(|leader| {
-            let lease_name = (namespace.as_str(), leader.lease.as_str());
+            let lease_name = (namespace.as_str(), leader.lease_name.as_str());
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
             Elector::new(
                 api,
@@ -217,7 +217,7 @@ impl Controller {
             if let Some(lease) = &mut lease {
                 tokio::select! {
                     () = lease.campaign() => {}
-                    () = self.release_lease.notified() => {}
+                    () = self.release_lease_signal.notified() => {}
                 }
                 lease.release().await;
             }
@@ -225,7 +225,7 @@ impl Controller {
         };
         let owned = ServiceOwnership {
             namespace: namespace.clone(),
-            owner: leader.map(|one| one.owner_service.clone()).unwrap_or_default(),
+            owner_service_name: leader.map(|one| one.owner_service.clone()).unwrap_or_default(),
             labels: leader.map(|one| one.service_labels.clone()).unwrap_or_default(),
         };
         let writer = StatusWriter {
@@ -234,7 +234,7 @@ impl Controller {
             timing,
             metrics: Arc::clone(&self.metrics),
             snapshots,
-            results,
+            reconcile_results: results,
             lease_until,
             history: WriteHistory::default(),
             reporting_instance: leader.map(|one| one.identity.clone()).unwrap_or_default(),
@@ -251,7 +251,7 @@ impl Controller {
             () = writer.run() => {}
         }
         if let Some(lease) = &mut lease
-            && timeout(RELEASE_TIMEOUT, lease.release()).await.is_err()
+            && timeout(LEASE_RELEASE_TIMEOUT, lease.release()).await.is_err()
         {
             warn!("timed out releasing the leader election Lease; another node takes over when it expires");
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use weir_kubernetes::{Kind, Unenforced};
+use weir_kubernetes::{Kind, UnenforcedObject};
 use weir_telemetry::log::warn;
 use weir_telemetry::metrics::{Metric, counter, gauge};
 
@@ -20,10 +20,10 @@ pub struct ApiserverMetrics {
     /// Failed requests by resource type and error. A mutex is enough: errors are rare, and never on the client request path.
     errors: Mutex<BTreeMap<(&'static str, ErrorKind), u64>>,
     is_leader: AtomicBool,
-    uses_cache: AtomicBool,
+    is_serving_cached_objects: AtomicBool,
     forbidden_kinds: Mutex<BTreeSet<Kind>>,
     /// The objects with a limit or access rule that is not enforced as written, sorted by kind and name.
-    unenforced_objects: Mutex<Vec<Unenforced>>,
+    unenforced_objects: Mutex<Vec<UnenforcedObject>>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -43,7 +43,7 @@ impl ApiserverMetrics {
             "kubernetes_copy_in_use",
             &[],
             "Whether resources are served from the object cache because they could not be listed",
-            |it, to| to.one(it.uses_cache.load(Relaxed)),
+            |it, to| to.one(it.is_serving_cached_objects.load(Relaxed)),
         ),
         gauge(
             "kubernetes_unenforced",
@@ -53,7 +53,7 @@ impl ApiserverMetrics {
                 let unenforced = locked(&it.unenforced_objects);
                 for kind in Kind::ALL {
                     let count = unenforced.iter().filter(|one| one.kind == kind).count();
-                    to.labeled([kind.resource().plural], count as u64);
+                    to.emit_labeled([kind.resource().plural], count as u64);
                 }
             },
         ),
@@ -69,7 +69,7 @@ impl ApiserverMetrics {
             "Watch restarts, by resource type",
             |it, to| {
                 for (kind, count) in Kind::ALL.into_iter().zip(&it.watch_restarts) {
-                    to.labeled([kind.resource().plural], count.load(Relaxed));
+                    to.emit_labeled([kind.resource().plural], count.load(Relaxed));
                 }
             },
         ),
@@ -91,7 +91,7 @@ impl ApiserverMetrics {
             "Failed API server requests, by resource type and error",
             |it, to| {
                 for ((objects, kind), count) in &*locked(&it.errors) {
-                    to.labeled([*objects, kind.label()], *count);
+                    to.emit_labeled([*objects, kind.label()], *count);
                 }
             },
         ),
@@ -106,7 +106,7 @@ impl ApiserverMetrics {
 
     /// The first object with a limit or access rule that is not enforced as written, and the number of such objects.
     #[must_use]
-    pub fn unenforced_objects(&self) -> Option<(Unenforced, usize)> {
+    pub fn unenforced_objects(&self) -> Option<(UnenforcedObject, usize)> {
         let unenforced = locked(&self.unenforced_objects);
         Some((unenforced.first()?.clone(), unenforced.len()))
     }
@@ -116,7 +116,7 @@ impl ApiserverMetrics {
     }
 
     /// Stores the objects that are not enforced as written, and logs those that are new or changed.
-    pub(crate) fn set_unenforced_objects(&self, current: &[Unenforced]) {
+    pub(crate) fn set_unenforced_objects(&self, current: &[UnenforcedObject]) {
         let previous = std::mem::replace(&mut *locked(&self.unenforced_objects), current.to_vec());
         for one in current {
             let found =
@@ -152,6 +152,6 @@ impl ApiserverMetrics {
     }
 
     pub(crate) fn set_cache_in_use(&self, is_in_use: bool) {
-        self.uses_cache.store(is_in_use, Relaxed);
+        self.is_serving_cached_objects.store(is_in_use, Relaxed);
     }
 }

@@ -14,7 +14,7 @@ pub struct Options {
     /// The namespace of this node, by default [`ClientConfig::namespace`].
     pub namespace: String,
     /// The namespaces to watch; empty for all.
-    pub namespaces: Vec<String>,
+    pub watched_namespaces: Vec<String>,
     /// The options for writing statuses and Services; `None` disables all writes.
     pub leader: Option<LeaderOptions>,
     /// A file that caches the objects for starting without the API server. It contains Secrets, so it belongs on a
@@ -28,7 +28,7 @@ pub struct Options {
 #[derive(Clone, Debug)]
 pub struct LeaderOptions {
     /// The name of the leader election Lease, in this node's namespace.
-    pub lease: String,
+    pub lease_name: String,
     /// A name that is unique among all processes, such as the pod name.
     pub identity: String,
     /// The labels of all Services that the controller creates. Services with these labels that are no longer desired are
@@ -43,17 +43,17 @@ pub struct LeaderOptions {
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
     /// The time for which changes are batched before they are translated.
-    pub batch_delay: Duration,
+    pub change_batch_delay: Duration,
     /// The batching time for changes that affect only statuses, and so no configuration.
     pub status_batch_delay: Duration,
     /// The timeout of the initial sync. After it, resources that are not listed yet are loaded from the object cache.
-    pub sync_timeout: Duration,
+    pub initial_sync_timeout: Duration,
     /// The idle time after which a watch is considered broken.
-    pub watch_timeout: Duration,
+    pub watch_idle_timeout: Duration,
     /// The retry delay after the first failure.
     pub retry_min: Duration,
     /// The maximum retry delay.
-    pub retry_max: Duration,
+    pub retry_delay_max: Duration,
     /// The interval for checking whether a missing resource type has been installed.
     pub crd_poll_interval: Duration,
     /// The duration of the leader election Lease, in whole seconds.
@@ -72,19 +72,19 @@ impl Default for Timing {
     fn default() -> Self {
         Self {
             // Too short to notice, yet it batches the endpoint changes of a rollout.
-            batch_delay: Duration::from_millis(20),
+            change_batch_delay: Duration::from_millis(20),
             status_batch_delay: Duration::from_secs(1),
-            sync_timeout: Duration::from_secs(10),
+            initial_sync_timeout: Duration::from_secs(10),
             // The API server sends an event at least every minute.
-            watch_timeout: Duration::from_secs(90),
+            watch_idle_timeout: Duration::from_secs(90),
             retry_min: Duration::from_millis(500),
-            retry_max: Duration::from_secs(15),
+            retry_delay_max: Duration::from_secs(15),
             crd_poll_interval: Duration::from_secs(15),
             // The defaults of client-go, with slightly more time for a renewal.
             lease_duration: Duration::from_secs(15),
             renew_interval: Duration::from_secs(5),
             resync_interval: Duration::from_secs(60),
-            // Longer than `watch_timeout`, so that missed events are known by then. Recreating a load balancer costs more than
+            // Longer than `watch_idle_timeout`, so that missed events are known by then. Recreating a load balancer costs more than
             // keeping it.
             service_delete_delay: Duration::from_secs(120),
             cache_write_interval: Duration::from_secs(5),

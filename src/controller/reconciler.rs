@@ -14,7 +14,7 @@ use crate::reflector::{Snapshot, SyncState};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReconcileResult {
     pub(crate) desired: Arc<Translation>,
-    pub(crate) is_up_to_date: bool,
+    pub(crate) is_from_current_objects: bool,
 }
 
 /// The callback that translates all objects into the desired statuses, Events and Services.
@@ -42,7 +42,7 @@ pub(crate) async fn reconcile(
             // Translation can be slow, and must not block Lease renewal on this thread.
             match spawn_blocking(move || translate(objects)).await {
                 Ok(fresh) => {
-                    metrics.set_unenforced_objects(&fresh.unenforced);
+                    metrics.set_unenforced_objects(&fresh.unenforced_objects);
                     desired = Arc::new(fresh);
                 }
                 Err(error) => {
@@ -54,9 +54,9 @@ pub(crate) async fn reconcile(
         }
         results.send_replace(ReconcileResult {
             desired,
-            is_up_to_date: meta.is_up_to_date,
+            is_from_current_objects: meta.is_up_to_date,
         });
-        metrics.set_cache_in_use(meta.sync_state == SyncState::Cached);
+        metrics.set_cache_in_use(meta.sync_state == SyncState::UsingCachedObjects);
         sync_state.send_replace(meta.sync_state);
     }
 }

@@ -12,7 +12,7 @@ use crate::{Error, RateLimiter};
 /// The response header in which a handler reports the cost of a request under a refundable rule.
 const COST_HEADER: &str = "x-weir-cost";
 /// A placeholder header for the `for` selector that a tier requires, although only gateway nodes evaluate it.
-const TIER_HEADER: &str = "x-weir-tier";
+const PLACEHOLDER_TIER_HEADER: &str = "x-weir-tier";
 /// A placeholder gossip address that distinguishes a local limiter from a configured one. It is never bound.
 const LOCAL_ADDRESS: &str = "127.0.0.1:0";
 
@@ -23,11 +23,11 @@ const LOCAL_ADDRESS: &str = "127.0.0.1:0";
 #[derive(Clone)]
 #[must_use]
 pub struct Builder {
-    settings: Layer,
+    config_overrides: Layer,
     rules: Vec<Value>,
     /// Each tier's rule name, and its entry in that rule's `overrides`.
-    tiers: Vec<(String, Value)>,
-    refundable: Vec<String>,
+    tiers_by_rule: Vec<(String, Value)>,
+    refundable_rules: Vec<String>,
     used_rules: Vec<String>,
     config_yaml: Option<String>,
     topology: Topology,
@@ -52,10 +52,10 @@ impl Builder {
         let origin = Origin::Variable("RateLimiter::builder".into());
         settings.set(&["node_id"], origin, node_id);
         Self {
-            settings,
+            config_overrides: settings,
             rules: Vec::new(),
-            tiers: Vec::new(),
-            refundable: Vec::new(),
+            tiers_by_rule: Vec::new(),
+            refundable_rules: Vec::new(),
             used_rules: Vec::new(),
             config_yaml: None,
             topology,
@@ -84,8 +84,8 @@ impl Builder {
     /// separate counters. It inherits the rule's queue and ban settings, but a ban applies only in the tier that issued it.
     pub fn tier(mut self, rule: &str, name: &str, limits: impl IntoIterator<Item: Into<String>>) -> Self {
         let limits: Vec<String> = limits.into_iter().map(Into::into).collect();
-        let tier = json!({"name": name, "for": [format!("header:{TIER_HEADER}={name}")], "windows": limits});
-        self.tiers.push((rule.to_owned(), tier));
+        let tier = json!({"name": name, "for": [format!("header:{PLACEHOLDER_TIER_HEADER}={name}")], "windows": limits});
+        self.tiers_by_rule.push((rule.to_owned(), tier));
         self
     }
 
@@ -94,7 +94,7 @@ impl Builder {
     ///
     /// Each key then needs up to three counters per window. Bounded mode does not support it.
     pub fn refundable(mut self, rule: &str) -> Self {
-        self.refundable.push(rule.to_owned());
+        self.refundable_rules.push(rule.to_owned());
         self
     }
 
@@ -118,13 +118,13 @@ impl Builder {
 
     /// Sets the UDP address for gossip (default: `127.0.0.1:7946`). An address other than loopback requires a [key](Self::key).
     pub fn gossip(self, address: SocketAddr) -> Self {
-        self.set("Builder::gossip", "gossip", &address.to_string())
+        self.set_cluster_setting("Builder::gossip", "gossip", &address.to_string())
     }
 
     /// Sets the gossip address that is announced to peers, for use behind NAT. For a wildcard address, the default is `POD_IP`
     /// or the interface that routes to peers.
     pub fn advertise(self, address: SocketAddr) -> Self {
-        self.set("Builder::advertise", "advertise", &address.to_string())
+        self.set_cluster_setting("Builder::advertise", "advertise", &address.to_string())
     }
 
     /// Sets the `HOST:PORT` gossip addresses of nodes to join. The list may include this node.
@@ -139,17 +139,17 @@ impl Builder {
 
     /// Sets the gossip encryption keys, in the format of `weir keygen`.
     pub fn key(self, keys: &str) -> Self {
-        self.set("Builder::key", "key", keys)
+        self.set_cluster_setting("Builder::key", "key", keys)
     }
 
     /// Sets the cluster ID (default: `weir`). Nodes with another ID are rejected.
     pub fn cluster_id(self, id: &str) -> Self {
-        self.set("Builder::cluster_id", "id", id)
+        self.set_cluster_setting("Builder::cluster_id", "id", id)
     }
 
     /// Sets the secret with which client keys are hashed before they are replicated.
     pub fn identity_secret(self, secret: &str) -> Self {
-        self.set("Builder::identity_secret", "identity_secret", secret)
+        self.set_cluster_setting("Builder::identity_secret", "identity_secret", secret)
     }
 
     /// Joins the cluster. Returns once this node has the counts of a peer, or after `cluster.join_grace` if it reaches none.
@@ -163,13 +163,13 @@ impl Builder {
     /// fails only if the rule is listed in [`Builder::uses`] or no other rule works, and logs a warning otherwise.
     pub async fn start(mut self) -> Result<RateLimiter, Error> {
         let (topology, used) = (self.topology, std::mem::take(&mut self.used_rules));
-        let config = self.resolve()?;
+        let config = self.build_config()?;
         validate_discovery(&config, topology)?;
         let node = Arc::new(Node::start(config, topology, &used).await?);
         Ok(RateLimiter { node })
     }
 
-    fn resolve(mut self) -> Result<Config, Error> {
+    fn build_config(mut self) -> Result<Config, Error> {
         // With a `ratelimit` section, a configuration is valid without upstreams.
         let mut layer = Layer::from_yaml("Builder", "ratelimit: {}")?;
         if self.topology == Topology::Local {
@@ -178,7 +178,7 @@ impl Builder {
         if let Some(yaml) = &self.config_yaml {
             layer = Layer::from_yaml("Builder::config", yaml)?.over(layer);
         }
-        self.extend_rules()?;
+        self.apply_tiers_and_refunds()?;
         if !self.rules.is_empty() {
             let rules = json!({"rules": self.rules}).to_string();
             layer = Layer::from_yaml("Builder::rule", &rules)?.over(layer);
@@ -187,10 +187,10 @@ impl Builder {
             pod_ip: std::env::var("POD_IP").ok().and_then(|text| text.parse().ok()),
             ..HostInfo::default()
         };
-        let mut layer = self.settings.over(layer);
+        let mut layer = self.config_overrides.over(layer);
         let sources = SecretSources {
-            variable: &weir_node::secrets::read_env,
-            file: &weir_node::secrets::read_file,
+            env_lookup: &weir_node::secrets::read_env,
+            file_reader: &weir_node::secrets::read_file,
         };
         // An application that shares the gateway's file does not need the gateway's other secrets.
         let is_unused = |key: &str| {
@@ -203,14 +203,14 @@ impl Builder {
     }
 
     /// Adds the tiers and the cost header to their rules.
-    fn extend_rules(&mut self) -> Result<(), Error> {
-        for (name, tier) in std::mem::take(&mut self.tiers) {
+    fn apply_tiers_and_refunds(&mut self) -> Result<(), Error> {
+        for (name, tier) in std::mem::take(&mut self.tiers_by_rule) {
             match &mut self.rule_named(&name, "Builder::tier", "`overrides`")?["overrides"] {
                 Value::Array(tiers) => tiers.push(tier),
                 none => *none = json!([tier]),
             }
         }
-        for name in std::mem::take(&mut self.refundable) {
+        for name in std::mem::take(&mut self.refundable_rules) {
             self.rule_named(&name, "Builder::refundable", "`hits.response_header`")?["hits"] =
                 json!({"response_header": COST_HEADER, "hide_response_header": true});
         }
@@ -224,21 +224,22 @@ impl Builder {
             .find(|rule| rule["name"] == name)
             .ok_or_else(|| {
                 let remedy = format!("add it with `Builder::rule`, or set {key} in the configuration");
-                Error::invalid(method, format!("unknown rule `{name}`"), &remedy)
+                Error::invalid_argument(method, format!("unknown rule `{name}`"), &remedy)
             })
     }
 
     /// Sets `cluster.KEY`. Errors in the value name `method` as their origin.
-    fn set(mut self, method: &'static str, key: &str, value: &str) -> Self {
+    fn set_cluster_setting(mut self, method: &'static str, key: &str, value: &str) -> Self {
         let origin = Origin::Variable(method.into());
-        self.settings.set(&["cluster", key], origin, value);
+        self.config_overrides.set(&["cluster", key], origin, value);
         self
     }
 
     fn set_list(mut self, method: &'static str, key: &str, list: impl IntoIterator<Item: ToString>) -> Self {
         let origin = Origin::Variable(method.into());
         let values: Vec<_> = list.into_iter().map(|value| value.to_string()).collect();
-        self.settings.set_list(&["cluster", key], &origin, &values);
+        self.config_overrides
+            .set_list(&["cluster", key], &origin, &values);
         self
     }
 }
@@ -250,7 +251,7 @@ fn validate_discovery(config: &Config, topology: Topology) -> Result<(), Error> 
     let has_address = cluster.advertise.is_some() || cluster.gossip.to_string() != LOCAL_ADDRESS;
     if topology == Topology::Local && (has_address || names().next().is_some()) {
         let remedy = "remove the gossip address, seeds and DNS names, or use `RateLimiter::builder`";
-        return Err(Error::invalid(
+        return Err(Error::invalid_argument(
             "RateLimiter::local",
             "a local limiter has no peers",
             remedy,
@@ -259,7 +260,7 @@ fn validate_discovery(config: &Config, topology: Topology) -> Result<(), Error> 
     if cfg!(not(feature = "dns")) {
         if !config.dns.servers.is_empty() && names().any(|name| name.parse::<SocketAddr>().is_err()) {
             let problem = "`dns.servers` requires the Cargo feature `dns` of weir-embed";
-            return Err(Error::invalid(
+            return Err(Error::invalid_argument(
                 "Builder::config",
                 problem,
                 "enable it, or remove the key",

@@ -49,7 +49,7 @@ impl Error {
     }
 
     /// Returns an error in the arguments of a builder's `method`.
-    pub(crate) fn invalid(method: &'static str, problem: impl Into<String>, remedy: &str) -> Self {
+    pub(crate) fn invalid_argument(method: &'static str, problem: impl Into<String>, remedy: &str) -> Self {
         Self::Config(ConfigErrors::from(ConfigError {
             origin: Origin::Variable(method.into()),
             key: String::new(),

@@ -55,7 +55,7 @@ impl RateLimiter {
     /// Returns the decisions of this node. Requests that a layer exempts count as admitted.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        let totals = self.node.counts.totals();
+        let totals = self.node.decision_counts.totals();
         Counts {
             admitted: totals.admitted,
             denied: totals.denied,
@@ -97,7 +97,7 @@ impl RateLimiter {
     /// Returns the number of requests that were decided without burst protection because a peer did not answer in time.
     #[must_use]
     pub fn lease_timeouts(&self) -> u64 {
-        self.node.counts.waits().leases().overdue()
+        self.node.decision_counts.waits().leases().overdue()
     }
 
     /// Returns the current reasons why limits are not enforced as written, for a health check or a metric. Each is also logged as
@@ -105,7 +105,7 @@ impl RateLimiter {
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         let Node {
-            counts,
+            decision_counts: counts,
             cluster_node: member,
             ..
         } = &*self.node;
@@ -120,7 +120,7 @@ impl RateLimiter {
     /// # Errors
     /// [`Error::ShutdownTimedOut`] if a peer did not acknowledge, or [`Error::Stopped`] if the node had already stopped.
     pub async fn shutdown(&self) -> Result<(), Error> {
-        self.node.leave().await
+        self.node.leave_cluster().await
     }
 }
 

@@ -11,7 +11,8 @@ use weir_core::decide::{Charge, Decision, Limiter, Outcome, Reservation, Rules, 
 use weir_core::{Hits, Rule, SyncMode, UnixMillis};
 use weir_node::admission::Slots;
 use weir_node::{
-    Announcement, Decider, DecisionCounts, MonitorSources, PendingDecision, RuleCounters, Startup, WaitBudget,
+    Decider, DecisionCounts, MonitorSources, PendingDecision, PendingGossipFlush, RuleCounters, Startup,
+    WaitBudget,
 };
 use weir_telemetry::clock::wall_clock;
 
@@ -19,7 +20,7 @@ use crate::Error;
 use crate::rule::RuleSet;
 
 /// Threads beyond this number share the cache lines of their decision counts.
-const COUNT_SHARDS: usize = 16;
+const DECISION_COUNT_SHARDS: usize = 16;
 
 /// A cluster member without listeners.
 pub(crate) struct Node {
@@ -31,13 +32,13 @@ pub(crate) struct Node {
     has_deferred_costs: bool,
     pub(crate) cluster_node: weir_node::Node,
     decider: Decider,
-    pub(crate) counts: Arc<DecisionCounts>,
-    counters: RuleCounters,
+    pub(crate) decision_counts: Arc<DecisionCounts>,
+    rule_counters: RuleCounters,
     /// For each rule index, whether the application has decided a request without holding a concurrency slot.
-    is_used_without_slots: Box<[AtomicBool]>,
+    rules_used_without_slots: Box<[AtomicBool]>,
     is_stopped: Arc<AtomicBool>,
     /// Watches for a failure of the gossip thread; aborted on drop.
-    _watchdog: JoinSet<()>,
+    _gossip_watchdog: JoinSet<()>,
 }
 
 /// Whether a node can have peers.
@@ -59,18 +60,18 @@ pub(crate) enum DecisionAttempt {
 /// The step for which a request has to wait.
 pub(crate) enum PendingStep {
     Decision(PendingDecision),
-    Announcement(FinalDecision, Announcement),
+    Announcement(FinalDecision, PendingGossipFlush),
 }
 
 /// A final decision, with the resources of an admitted request.
 pub(crate) struct FinalDecision {
     pub(crate) decision: Decision,
-    pub(crate) slots: Slots,
-    pub(crate) hold: Option<Box<Hold>>,
+    pub(crate) concurrency_slots: Slots,
+    pub(crate) cost_hold: Option<Box<CostHold>>,
 }
 
 /// The provisional cost of an admitted request. Dropping it makes that cost final.
-pub(crate) struct Hold {
+pub(crate) struct CostHold {
     reservation: Option<Reservation>,
     decider: Decider,
 }
@@ -89,9 +90,9 @@ impl Node {
         );
         let indexed_rules = startup.limiter().rules();
         let rules = RuleSet::new(&indexed_rules, &config);
-        rules.validate(used, topology == Topology::Cluster)?;
+        rules.require_enforceable(used, topology == Topology::Cluster)?;
 
-        let counts = Arc::new(DecisionCounts::new(COUNT_SHARDS));
+        let counts = Arc::new(DecisionCounts::new(DECISION_COUNT_SHARDS));
         let mut sources = MonitorSources::default();
         sources.decision_counts.push(Arc::clone(&counts));
         let member = match topology {
@@ -102,7 +103,7 @@ impl Node {
             Topology::Local => startup.start_isolated(&config, sources)?,
         };
         let (limiter, cluster) = (member.limiter(), member.cluster());
-        if config.shares_counters() {
+        if config.has_replicated_rules() {
             cluster.wait_ready().await?;
         }
         cluster.set_missing(&[]).await?;
@@ -120,17 +121,17 @@ impl Node {
             .iter()
             .any(|(_, rule)| rule.options.hits.is_known_later());
         Ok(Self {
-            is_used_without_slots: indexed_rules.iter().map(|_| AtomicBool::new(false)).collect(),
-            counters: decider.rule_counters(),
+            rules_used_without_slots: indexed_rules.iter().map(|_| AtomicBool::new(false)).collect(),
+            rule_counters: decider.rule_counters(),
             config,
             rules,
             indexed_rules,
             has_deferred_costs: has_holds,
             cluster_node: member,
             decider,
-            counts,
+            decision_counts: counts,
             is_stopped,
-            _watchdog: watchdog,
+            _gossip_watchdog: watchdog,
         })
     }
 
@@ -151,16 +152,16 @@ impl Node {
         let now = wall_clock();
         let taken = match charges {
             [charge] if !self.rule_at(charge.rule).has_only_windows() => {
-                self.decider.take_tokens(charge, now)
+                self.decider.try_admit_from_bucket(charge, now)
             }
             _ => None,
         };
         let (decision, slots) = match taken {
             Some(decision) => (decision, Slots::default()),
-            None => match self.decider.attempt(charges, now) {
+            None => match self.decider.try_decide(charges, now) {
                 weir_node::AttemptResult::Decided(decision) => (decision, Slots::default()),
                 weir_node::AttemptResult::Pending(pending) => {
-                    match self.decider.try_finish(charges, pending, now) {
+                    match self.decider.try_decide_pending(charges, pending, now) {
                         Ok(decided) => decided,
                         Err(pending) => {
                             return Ok(DecisionAttempt::Pending(Box::new(PendingStep::Decision(pending))));
@@ -170,11 +171,11 @@ impl Node {
             },
         };
         // Announced here, because the caller may drop the request before it polls `finish`.
-        let (hold, announcement) = self.finalize(&decision, charges, now);
+        let (hold, announcement) = self.record_and_announce(&decision, charges, now);
         let verdict = FinalDecision {
             decision,
-            slots,
-            hold,
+            concurrency_slots: slots,
+            cost_hold: hold,
         };
         Ok(match announcement {
             None => DecisionAttempt::Decided(verdict),
@@ -190,57 +191,58 @@ impl Node {
             PendingStep::Announcement(verdict, announcement) => (verdict, Some(announcement)),
             PendingStep::Decision(pending) => {
                 let (decision, slots) = self.decider.finish(charges, pending, WaitBudget::UNLIMITED).await;
-                let (hold, announcement) = self.finalize(&decision, charges, wall_clock());
+                let (hold, announcement) = self.record_and_announce(&decision, charges, wall_clock());
                 let verdict = FinalDecision {
                     decision,
-                    slots,
-                    hold,
+                    concurrency_slots: slots,
+                    cost_hold: hold,
                 };
                 (verdict, announcement)
             }
         };
         if let Some(announcement) = announcement {
-            announcement.sent().await;
+            announcement.wait_until_sent().await;
         }
         verdict
     }
 
     /// Records and announces a final decision. Costs that depend on the response are counted provisionally, in a [`Hold`].
-    fn finalize(
+    fn record_and_announce(
         &self,
         decision: &Decision,
         charges: &[Charge],
         now: UnixMillis,
-    ) -> (Option<Box<Hold>>, Option<Announcement>) {
+    ) -> (Option<Box<CostHold>>, Option<PendingGossipFlush>) {
         let mut hold = None;
         if decision.outcome == Outcome::Admitted {
-            self.counters
+            self.rule_counters
                 .count_admitted(charges.iter().map(|charge| charge.rule), thread_index());
             let is_held = |charge: &Charge| self.rule_at(charge.rule).options.hits.is_known_later();
             if self.has_deferred_costs {
                 let held: SmallVec<[_; 2]> = charges.iter().copied().filter(is_held).collect();
-                hold = (!held.is_empty()).then(|| Hold::new(self, &held, decision, now));
+                hold = (!held.is_empty()).then(|| CostHold::new(self, &held, decision, now));
             }
             let clients = self.limiter().clients();
-            if clients.needs_tracking() {
+            if clients.has_client_tracking_rules() {
                 for charge in charges {
                     let held = hold.as_mut().filter(|_| is_held(charge));
                     clients.record_usage(charge, decision, held.and_then(|it| it.reservation.as_mut()), now);
                 }
             }
         } else {
-            self.counters
+            self.rule_counters
                 .record_denied_charges(decision, charges, thread_index());
         }
-        (hold, self.decider.announce(decision.due))
+        (hold, self.decider.start_gossip_flush(decision.due))
     }
 
     /// Records that the application uses the rule at `index` without holding slots, in case it gets a concurrency limit.
-    pub(crate) fn mark_used_without_slots(&self, index: usize) {
-        let is_used = &self.is_used_without_slots[index];
+    pub(crate) fn mark_rule_used_without_slots(&self, index: usize) {
+        let is_used = &self.rules_used_without_slots[index];
         // Written once, so that threads share the cache line.
         if !is_used.load(Ordering::Relaxed) {
-            self.counts.mark_unenforced(&self.rule_at(index).name);
+            self.decision_counts
+                .mark_rule_unenforced(&self.rule_at(index).name);
             is_used.store(true, Ordering::Relaxed);
         }
     }
@@ -265,7 +267,7 @@ impl Node {
         self.cluster_node.limiter()
     }
 
-    pub(crate) async fn leave(&self) -> Result<(), Error> {
+    pub(crate) async fn leave_cluster(&self) -> Result<(), Error> {
         if self.is_stopped.swap(true, Ordering::AcqRel) {
             return Err(Error::Stopped);
         }
@@ -276,7 +278,7 @@ impl Node {
     }
 }
 
-impl Hold {
+impl CostHold {
     /// Holds the hits that `decision` has counted for `charges`.
     pub(crate) fn new(node: &Node, charges: &[Charge], decision: &Decision, now: UnixMillis) -> Box<Self> {
         Box::new(Self {
@@ -290,12 +292,12 @@ impl Hold {
         if let Some(reservation) = self.reservation.take() {
             let due = self.decider.limiter().settle(reservation, states, cost);
             // The count is sent without a wait. Until it arrives, peers count the hold.
-            drop(self.decider.announce(due));
+            drop(self.decider.start_gossip_flush(due));
         }
     }
 }
 
-impl Drop for Hold {
+impl Drop for CostHold {
     fn drop(&mut self) {
         self.settle(&mut [], |_, hits| hits.get().into());
     }
@@ -330,8 +332,8 @@ fn add_bind_hint(error: ClusterError) -> ClusterError {
 
 /// Returns a number that differs between threads.
 fn thread_index() -> usize {
-    static NEXT: AtomicUsize = AtomicUsize::new(0);
-    thread_local!(static INDEX: usize = NEXT.fetch_add(1, Ordering::Relaxed));
+    static NEXT_THREAD_INDEX: AtomicUsize = AtomicUsize::new(0);
+    thread_local!(static INDEX: usize = NEXT_THREAD_INDEX.fetch_add(1, Ordering::Relaxed));
     INDEX.with(|index| *index)
 }
 

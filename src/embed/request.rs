@@ -6,7 +6,7 @@ use weir_core::Hits;
 use weir_core::decide::{Charge, WindowState};
 use weir_telemetry::clock::wall_clock;
 
-use crate::node::{FinalDecision, Hold};
+use crate::node::{CostHold, FinalDecision};
 use crate::rule::Tier;
 use crate::{Decision, Error, RateLimiter};
 
@@ -69,7 +69,7 @@ impl<'a> Request<'a> {
             let reason = "`check` holds no slot of a `concurrent` limit; use `acquire` or a layer";
             return Err(Error::unsupported(self.rule, reason));
         }
-        self.limiter.node.mark_used_without_slots(charge.rule);
+        self.limiter.node.mark_rule_used_without_slots(charge.rule);
         let verdict = self.limiter.node.decide(&[charge]).await?;
         Ok(Decision::new(&verdict.decision, &[charge]))
     }
@@ -85,8 +85,8 @@ impl<'a> Request<'a> {
             return Ok(Err(Decision::new(&verdict.decision, &[charge])));
         }
         // Any bucket takes tokens back, but only the windows of a refundable rule do.
-        if verdict.hold.is_none() && !verdict.decision.windows.iter().any(WindowState::is_window) {
-            verdict.hold = Some(Hold::new(node, &[charge], &verdict.decision, wall_clock()));
+        if verdict.cost_hold.is_none() && !verdict.decision.windows.iter().any(WindowState::is_window) {
+            verdict.cost_hold = Some(CostHold::new(node, &[charge], &verdict.decision, wall_clock()));
         }
         Ok(Ok(Permit {
             admission: verdict,
@@ -124,7 +124,7 @@ impl<'a> Request<'a> {
         };
         let charge = Charge {
             rule: tier.index,
-            key: rule.key(self.key)?,
+            key: rule.hash_key(self.key)?,
             hits: hits.ok_or_else(invalid)?,
         };
         Ok((tier, charge))
@@ -154,7 +154,7 @@ impl Permit {
     pub fn settle(mut self, cost: u32) -> Result<(), Error> {
         let node = &self.limiter.node;
         node.require_running()?;
-        let Some(hold) = &mut self.admission.hold else {
+        let Some(hold) = &mut self.admission.cost_hold else {
             let reason =
                 "its windows take no refunds; call `Builder::refundable`, or set `hits.response_header`";
             return Err(Error::unsupported(&node.rule_at(self.charge.rule).name, reason));

@@ -11,10 +11,10 @@ use weir_core::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, St
 use crate::Error;
 
 /// The configured rules by name, with the reason for those that only the gateway can enforce.
-pub(crate) struct RuleSet(HashMap<String, Result<Arc<KeyedRule>, String>>);
+pub(crate) struct RuleSet(HashMap<String, Result<Arc<EnforceableRule>, String>>);
 
 /// A rule that this crate can enforce.
-pub(crate) struct KeyedRule {
+pub(crate) struct EnforceableRule {
     pub(crate) base_tier: Tier,
     /// The tiers by name, without the `RULE/` prefix.
     pub(crate) tiers: HashMap<String, Tier>,
@@ -43,7 +43,7 @@ impl RuleSet {
         }
         let bases = rules.iter().filter(|(_, rule)| rule.overrides.is_none());
         let keyed = bases.map(|(index, rule)| {
-            let keyed = require_support(rule, config).map(|()| KeyedRule {
+            let keyed = check_rule_supported(rule, config).map(|()| EnforceableRule {
                 base_tier: Tier {
                     index,
                     rule: rule.clone(),
@@ -57,7 +57,7 @@ impl RuleSet {
         Self(keyed.collect())
     }
 
-    pub(crate) fn get(&self, name: &str) -> Result<&Arc<KeyedRule>, Error> {
+    pub(crate) fn get(&self, name: &str) -> Result<&Arc<EnforceableRule>, Error> {
         match self.0.get(name) {
             Some(Ok(rule)) => Ok(rule),
             Some(Err(reason)) => Err(Error::unsupported(name, reason)),
@@ -69,7 +69,7 @@ impl RuleSet {
     ///
     /// Otherwise, with `may_share` (the file may be shared with a gateway), only some rules must work, and the others cause a
     /// warning.
-    pub(crate) fn validate(&self, used: &[String], may_share: bool) -> Result<(), Error> {
+    pub(crate) fn require_enforceable(&self, used: &[String], may_share: bool) -> Result<(), Error> {
         if !used.is_empty() {
             return used.iter().try_for_each(|name| self.get(name).map(drop));
         }
@@ -94,24 +94,24 @@ impl RuleSet {
     }
 }
 
-impl KeyedRule {
+impl EnforceableRule {
     pub(crate) fn name(&self) -> &str {
         &self.base_tier.rule.name
     }
 
     /// Hashes a key that the application has extracted.
-    pub(crate) fn key(&self, key: &str) -> Result<KeyHash, Error> {
+    pub(crate) fn hash_key(&self, key: &str) -> Result<KeyHash, Error> {
         match self.base_tier.rule.count_by {
             CountBy::Ip => match key.parse() {
-                Ok(address) => Ok(self.address_key(address)),
+                Ok(address) => Ok(self.hash_address_key(address)),
                 Err(_) => Err(Error::InvalidKey(self.name().to_owned())),
             },
-            _ => Ok(self.text_key(key)),
+            _ => Ok(self.hash_text_key(key)),
         }
     }
 
     /// Hashes the key of a rule that does not count by address.
-    pub(crate) fn text_key(&self, key: &str) -> KeyHash {
+    pub(crate) fn hash_text_key(&self, key: &str) -> KeyHash {
         self.hasher.hash(&match self.base_tier.rule.count_by {
             CountBy::Header(_) => Identity::Header(key.as_bytes()),
             CountBy::Cookie(_) => Identity::Cookie(key.as_bytes()),
@@ -121,17 +121,17 @@ impl KeyedRule {
         })
     }
 
-    pub(crate) fn header_key(&self, value: &[u8]) -> KeyHash {
+    pub(crate) fn hash_header_key(&self, value: &[u8]) -> KeyHash {
         self.hasher.hash(&Identity::Header(value))
     }
 
-    pub(crate) fn address_key(&self, address: IpAddr) -> KeyHash {
+    pub(crate) fn hash_address_key(&self, address: IpAddr) -> KeyHash {
         self.hasher.hash(&self.ip_prefixes.identity(address))
     }
 }
 
 /// Returns the reason as the error if `rule` would not be enforced as written.
-fn require_support(rule: &Rule, config: &Config) -> Result<(), String> {
+fn check_rule_supported(rule: &Rule, config: &Config) -> Result<(), String> {
     use weir_core::CountBy::{All, Claim, Consumer, Cookie, Header, Ip};
     if !matches!(
         rule.count_by,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use weir_core::{SyncMode, WindowLimit};
-use weir_sim::Pattern;
+use weir_sim::TrafficPattern;
 
 pub use crate::compare::CompareArgs;
 
@@ -45,7 +45,7 @@ pub struct SimArgs {
     #[arg(long, value_name = "LIMIT", default_value = "1000/minute")]
     pub limit: WindowLimit,
     /// Response time of the upstream for a concurrency limit, 1ms to 2s [default: 500ms].
-    #[arg(long, value_name = "DURATION", value_parser = upstream_delay, help_heading = "Traffic")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_upstream_delay, help_heading = "Traffic")]
     pub upstream_delay: Option<Duration>,
     /// Total requests per second across all clients and nodes, 1 to 1000000.
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Traffic")]
@@ -59,7 +59,7 @@ pub struct SimArgs {
         default_value = "even",
         help_heading = "Traffic"
     )]
-    pub pattern: Pattern,
+    pub pattern: TrafficPattern,
     /// Number of clients [default: 1 with `one`, otherwise 100, or fewer if memory requires it].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Traffic")]
     pub clients: Option<u32>,
@@ -67,7 +67,7 @@ pub struct SimArgs {
     #[arg(long, value_name = "DURATION", default_value = "1ms", value_parser = parse_sim_delay, help_heading = "Network")]
     pub delay: Duration,
     /// Packet loss between nodes, such as `1%` or `0.01`.
-    #[arg(long, value_name = "FRACTION", default_value = "0%", value_parser = fraction, help_heading = "Network")]
+    #[arg(long, value_name = "FRACTION", default_value = "0%", value_parser = parse_fraction, help_heading = "Network")]
     pub loss: f64,
     /// Sync mode: `local`, `gossip` or `bounded`. In bounded mode, requests wait a few round trips for allowance.
     #[arg(long, value_name = "MODE", default_value = "gossip")]
@@ -84,20 +84,20 @@ pub struct SimArgs {
     pub json: bool,
 }
 
-pub(crate) fn upstream_delay(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_upstream_delay(text: &str) -> Result<Duration, String> {
     // With the longest wait for a lease, a response still arrives within the timeout of the HTTP client.
-    parse_duration_in(text, Duration::from_millis(1), Duration::from_secs(2))
+    parse_duration_in_range(text, Duration::from_millis(1), Duration::from_secs(2))
 }
 
 fn parse_sim_delay(text: &str) -> Result<Duration, String> {
-    parse_duration_in(text, Duration::ZERO, Duration::from_secs(10))
+    parse_duration_in_range(text, Duration::ZERO, Duration::from_secs(10))
 }
 
 fn parse_sim_duration(text: &str) -> Result<Duration, String> {
-    parse_duration_in(text, Duration::from_millis(100), Duration::from_secs(3_600))
+    parse_duration_in_range(text, Duration::from_millis(100), Duration::from_secs(3_600))
 }
 
-pub(crate) fn parse_duration_in(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
+pub(crate) fn parse_duration_in_range(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text)
         .map_err(|error| format!("{error}: expected a duration such as `20ms`"))?;
     if (min..=max).contains(&duration) {
@@ -107,7 +107,7 @@ pub(crate) fn parse_duration_in(text: &str, min: Duration, max: Duration) -> Res
     Err(format!("expected a duration from {min} to {max}"))
 }
 
-fn fraction(text: &str) -> Result<f64, String> {
+fn parse_fraction(text: &str) -> Result<f64, String> {
     let number = |text: &str| text.trim().parse::<f64>().ok();
     let fraction = match text.strip_suffix('%') {
         Some(percent) => number(percent).map(|percent| percent / 100.0),
@@ -120,7 +120,7 @@ fn fraction(text: &str) -> Result<f64, String> {
 
 /// Arguments of `weir reference`.
 #[derive(Clone, Debug, Args)]
-pub struct ReferenceArgs {
+pub struct ReferenceGatewayArgs {
     /// Upstream address.
     #[arg(long, value_name = "HOST:PORT")]
     pub upstream: String,
@@ -133,6 +133,6 @@ pub struct ReferenceArgs {
 }
 
 /// Formats `duration` as one word of a command line, such as `1m30s`.
-pub(crate) fn duration_argument(duration: Duration) -> String {
+pub(crate) fn format_duration_argument(duration: Duration) -> String {
     humantime::format_duration(duration).to_string().replace(' ', "")
 }

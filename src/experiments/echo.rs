@@ -21,18 +21,18 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Semaphore;
-use weir_io::sockets::EXHAUSTED_PAUSE;
+use weir_io::sockets::FD_EXHAUSTION_PAUSE;
 
 /// The path that returns `{"requests": N}`. Requests for it are not counted.
-const COUNT_PATH: &str = "/_echo/count";
+const REQUEST_COUNT_PATH: &str = "/_echo/count";
 /// The path that returns `{"peak": N}`, the highest concurrency of any one client. Requests for it are not counted.
-const PEAK_PATH: &str = "/_echo/peak";
-/// Identifies the client for [`PEAK_PATH`].
+const PEAK_IN_FLIGHT_PATH: &str = "/_echo/peak";
+/// Identifies the client for [`PEAK_IN_FLIGHT_PATH`].
 pub(crate) const CLIENT_HEADER: HeaderName = HeaderName::from_static("x-client");
 /// The maximum number of concurrent connections.
 const CONNECTIONS_MAX: usize = 4096;
 /// The timeout for reading a request head.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
+const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Listens on `listen` for HTTP/1.1 and HTTP/2 (prior knowledge), prints `listening on ADDR` to stdout, and responds to each
 /// request after `delay`. Runs until SIGTERM or SIGINT, which it handles because PID 1 of a container ignores them by default.
@@ -59,39 +59,41 @@ pub async fn run(listen: SocketAddr, delay: Duration) -> io::Result<()> {
 /// The state that all connections share.
 #[derive(Default)]
 struct EchoState {
-    /// The number of requests received, except those for [`COUNT_PATH`] and [`PEAK_PATH`].
-    requests: AtomicU64,
+    /// The number of requests received, except those for [`REQUEST_COUNT_PATH`] and [`PEAK_IN_FLIGHT_PATH`].
+    request_count: AtomicU64,
     /// The delay before each response.
-    delay: Duration,
+    response_delay: Duration,
     /// Requests in flight, by client. Idle clients have no entry.
-    in_flight: Mutex<HashMap<Option<HeaderValue>, u64>>,
-    /// The highest count that `in_flight` has had.
+    in_flight_by_client: Mutex<HashMap<Option<HeaderValue>, u64>>,
+    /// The highest count that `in_flight_by_client` has had.
     peak_in_flight: AtomicU64,
 }
 
 /// Counts a request as in flight until it is answered or cancelled.
-struct InFlight<'a> {
+struct InFlightGuard<'a> {
     echo: &'a EchoState,
     client: Option<HeaderValue>,
 }
 
 impl EchoState {
-    fn track_request(&self, client: Option<HeaderValue>) -> InFlight<'_> {
-        let mut in_flight = self.in_flight();
+    fn track_request(&self, client: Option<HeaderValue>) -> InFlightGuard<'_> {
+        let mut in_flight = self.in_flight_by_client();
         let count = in_flight.entry(client.clone()).or_default();
         *count += 1;
         self.peak_in_flight.fetch_max(*count, Relaxed);
-        InFlight { echo: self, client }
+        InFlightGuard { echo: self, client }
     }
 
-    fn in_flight(&self) -> MutexGuard<'_, HashMap<Option<HeaderValue>, u64>> {
-        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
+    fn in_flight_by_client(&self) -> MutexGuard<'_, HashMap<Option<HeaderValue>, u64>> {
+        self.in_flight_by_client
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for InFlight<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        let mut in_flight = self.echo.in_flight();
+        let mut in_flight = self.echo.in_flight_by_client();
         match in_flight.get_mut(&self.client) {
             Some(count) if *count > 1 => *count -= 1,
             _ => {
@@ -104,13 +106,13 @@ impl Drop for InFlight<'_> {
 /// Serves connections from `listener` until the future is dropped.
 async fn serve(listener: TcpListener, delay: Duration) {
     let echo = Arc::new(EchoState {
-        delay,
+        response_delay: delay,
         ..EchoState::default()
     });
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(EXHAUSTED_PAUSE).await;
+            tokio::time::sleep(FD_EXHAUSTION_PAUSE).await;
             continue;
         };
         let Ok(permit) = Arc::clone(&slots).acquire_owned().await else {
@@ -134,25 +136,25 @@ async fn serve_connection(stream: TcpStream, echo: Arc<EchoState>) {
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new());
-    builder.http1().header_read_timeout(HEAD_TIMEOUT);
+    builder.http1().header_read_timeout(HEADER_READ_TIMEOUT);
     if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
         weir_telemetry::log::debug!(error, "connection closed");
     }
 }
 
 async fn respond(request: Request<Incoming>, echo: &EchoState) -> Response<Full<Bytes>> {
-    if request.uri().path() == COUNT_PATH {
-        let requests = echo.requests.load(Relaxed);
+    if request.uri().path() == REQUEST_COUNT_PATH {
+        let requests = echo.request_count.load(Relaxed);
         return json_response(StatusCode::OK, &json!({ "requests": requests }));
     }
-    if request.uri().path() == PEAK_PATH {
+    if request.uri().path() == PEAK_IN_FLIGHT_PATH {
         let peak = echo.peak_in_flight.load(Relaxed);
         return json_response(StatusCode::OK, &json!({ "peak": peak }));
     }
     let _in_flight = echo.track_request(request.headers().get(CLIENT_HEADER).cloned());
-    let count = echo.requests.fetch_add(1, Relaxed) + 1;
-    if !echo.delay.is_zero() {
-        tokio::time::sleep(echo.delay).await;
+    let count = echo.request_count.fetch_add(1, Relaxed) + 1;
+    if !echo.response_delay.is_zero() {
+        tokio::time::sleep(echo.response_delay).await;
     }
     let (head, body) = request.into_parts();
     match body_length(body).await {
@@ -214,7 +216,7 @@ mod tests {
         drop(["a", "b", "a", "c"].map(begin));
         drop(["a", "b"].map(begin));
         assert_eq!(echo.peak_in_flight.load(Relaxed), 2);
-        assert!(echo.in_flight().is_empty());
+        assert!(echo.in_flight_by_client().is_empty());
     }
 
     #[tokio::test]

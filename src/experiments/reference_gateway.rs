@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 use weir_core::{UnixMillis, WindowLimit};
 use weir_telemetry::clock::wall_clock;
 
-use crate::args::ReferenceArgs;
+use crate::args::ReferenceGatewayArgs;
 use crate::echo::CLIENT_HEADER;
 
 /// The Lua script that increments a counter and sets its time to live, atomically and in one round trip.
@@ -29,7 +29,7 @@ const INCREMENT_SCRIPT: &str = "local hits = redis.call('INCR', KEYS[1])
 if hits == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return hits";
 /// How long a counter outlives its window.
-const EXPIRY_GRACE: Duration = Duration::from_secs(5);
+const COUNTER_EXPIRY_GRACE: Duration = Duration::from_secs(5);
 /// The path whose requests are not counted, as the baseline for the latency of counting.
 const UNLIMITED_PATH: &str = "/free";
 
@@ -43,7 +43,7 @@ struct ReferenceGateway {
 
 struct RedisCounter {
     connection: MultiplexedConnection,
-    script: Script,
+    increment_script: Script,
     limit: WindowLimit,
 }
 
@@ -51,8 +51,8 @@ struct RedisCounter {
 ///
 /// # Errors
 /// The limit is not a window, Redis is unreachable, or no port is free.
-pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
-    args.limit.map_or(Ok(()), check_limit)?;
+pub async fn run(args: &ReferenceGatewayArgs) -> anyhow::Result<()> {
+    args.limit.map_or(Ok(()), check_limit_supported)?;
     let counter = match (&args.redis, args.limit) {
         (Some(redis), Some(limit)) => Some(RedisCounter::connect(redis, limit).await?),
         _ => None,
@@ -70,7 +70,7 @@ pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
         tokio::spawn(async move {
             // A client connection carries one request at a time, so it needs one upstream connection.
             let cached = Mutex::new(None);
-            let service = service_fn(|request| reference.handle(request, &cached));
+            let service = service_fn(|request| reference.limit_and_forward(request, &cached));
             let http1 = hyper::server::conn::http1::Builder::new();
             // A client that disconnects affects only its own connection.
             let _ = http1.serve_connection(TokioIo::new(stream), service).await;
@@ -79,7 +79,7 @@ pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
 }
 
 /// Checks that this gateway can enforce `limit`.
-pub(super) fn check_limit(limit: WindowLimit) -> anyhow::Result<()> {
+pub(super) fn check_limit_supported(limit: WindowLimit) -> anyhow::Result<()> {
     anyhow::ensure!(
         limit.is_window(),
         "the Redis reference gateway counts only in windows and cannot enforce `{limit}`: use a --limit such as \
@@ -89,7 +89,7 @@ pub(super) fn check_limit(limit: WindowLimit) -> anyhow::Result<()> {
 }
 
 impl ReferenceGateway {
-    async fn handle(
+    async fn limit_and_forward(
         &self,
         request: Request<Incoming>,
         cached: &Mutex<Option<SendRequest<Incoming>>>,
@@ -120,7 +120,7 @@ impl ReferenceGateway {
         let mut cached = cached.lock().await;
         let mut sender = match cached.take() {
             Some(sender) if !sender.is_closed() => sender,
-            _ => self.connect().await?,
+            _ => self.connect_to_upstream().await?,
         };
         sender.ready().await?;
         let response = sender.send_request(request).await?;
@@ -128,7 +128,7 @@ impl ReferenceGateway {
         Ok(response.map(http_body_util::BodyExt::boxed))
     }
 
-    async fn connect(&self) -> anyhow::Result<SendRequest<Incoming>> {
+    async fn connect_to_upstream(&self) -> anyhow::Result<SendRequest<Incoming>> {
         let stream = TcpStream::connect(&self.upstream).await?;
         stream.set_nodelay(true)?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await?;
@@ -143,7 +143,7 @@ impl RedisCounter {
         let connection = client.get_multiplexed_async_connection().await;
         Ok(Self {
             connection: connection.with_context(|| format!("failed to connect to Redis at {redis}"))?,
-            script: Script::new(INCREMENT_SCRIPT),
+            increment_script: Script::new(INCREMENT_SCRIPT),
             limit,
         })
     }
@@ -162,10 +162,10 @@ impl RedisCounter {
             .to_str()?;
         // The upstream address is unique to this comparison, so comparisons on the same Redis server share no keys.
         let key = format!("weir-compare:{upstream}:{path}:{client}:{}", window.0);
-        let lifetime = self.limit.period.nominal() + EXPIRY_GRACE;
+        let lifetime = self.limit.period.nominal() + COUNTER_EXPIRY_GRACE;
         let mut connection = self.connection.clone();
         let hits: u64 = self
-            .script
+            .increment_script
             .key(key)
             .arg(u64::try_from(lifetime.as_millis())?)
             .invoke_async(&mut connection)

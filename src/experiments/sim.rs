@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use comfy_table::{CellAlignment, Table, presets};
 use weir_core::{SyncMode, WindowLimit};
-use weir_sim::{Plan, PlanOutcome, PlanReport};
+use weir_sim::{PlanOutcome, PlanReport, SimulationPlan};
 
 use super::args::SimArgs;
 
 /// The default of `--delay`.
-const DEFAULT_DELAY: Duration = Duration::from_millis(1);
+const DEFAULT_NETWORK_DELAY: Duration = Duration::from_millis(1);
 
 /// Runs the simulation and prints the result.
 ///
 /// # Errors
 /// The flags describe a simulation that is too large, or standard output is closed.
 pub fn run(args: &SimArgs) -> anyhow::Result<()> {
-    let outcome = plan(args).run_with(args.upstream_delay)?;
-    let has_network_flags = args.loss > 0.0 || args.delay != DEFAULT_DELAY;
+    let outcome = plan_from_args(args).run_with(args.upstream_delay)?;
+    let has_network_flags = args.loss > 0.0 || args.delay != DEFAULT_NETWORK_DELAY;
     if has_network_flags && (args.nodes == 1 || args.mode == SyncMode::Local) {
         writeln!(
             io::stderr(),
@@ -28,14 +28,14 @@ pub fn run(args: &SimArgs) -> anyhow::Result<()> {
     let text = if args.json {
         serde_json::to_string(&outcome)?
     } else {
-        table(&outcome, args.limit).to_string()
+        result_table(&outcome, args.limit).to_string()
     };
     writeln!(io::stdout(), "{text}")?;
     Ok(())
 }
 
-fn plan(args: &SimArgs) -> Plan {
-    Plan {
+fn plan_from_args(args: &SimArgs) -> SimulationPlan {
+    SimulationPlan {
         nodes: args.nodes,
         limit: args.limit,
         rate: args.rate,
@@ -49,7 +49,7 @@ fn plan(args: &SimArgs) -> Plan {
     }
 }
 
-fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
+fn result_table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
     let report = &outcome.report;
     let (ratio, worst) = if limit.is_window() {
         ("ratio to one exact counter", "worst client, ratio to the limit")
@@ -65,7 +65,7 @@ fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     let times = report.convergence_ms;
-    let [p50, p99] = [times.map(|it| it.p50), times.map(|it| it.p99)].map(millis);
+    let [p50, p99] = [times.map(|it| it.p50), times.map(|it| it.p99)].map(format_millis);
     let rows = [
         ("nodes", report.nodes.to_string()),
         ("mode", report.mode.to_string()),
@@ -99,7 +99,7 @@ fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
         .into_iter()
         .chain(peak)
         .chain(overhead)
-        .chain(wait_rows(report))
+        .chain(wait_time_table_rows(report))
     {
         table.add_row([label.to_owned(), value]);
     }
@@ -109,19 +109,19 @@ fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
     table
 }
 
-fn wait_rows(report: &PlanReport) -> impl Iterator<Item = (&'static str, String)> {
+fn wait_time_table_rows(report: &PlanReport) -> impl Iterator<Item = (&'static str, String)> {
     let rows = report.waits.map(|waits| {
         let share = waits.admitted_share * 100.0;
         [
             ("admitted after waiting", format!("{share:.2} %")),
-            ("wait, p50", millis(waits.p50_ms)),
-            ("wait, p99", millis(waits.p99_ms)),
+            ("wait, p50", format_millis(waits.p50_ms)),
+            ("wait, p99", format_millis(waits.p99_ms)),
             ("denied after waiting", waits.denied.to_string()),
         ]
     });
     rows.into_iter().flatten()
 }
 
-fn millis(time: Option<f64>) -> String {
+fn format_millis(time: Option<f64>) -> String {
     time.map_or("-".to_owned(), |time| format!("{time:.1} ms"))
 }

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use weir_config::Config;
 use weir_core::CountBy;
 
-use crate::config::addresses::Addresses;
+use crate::config::addresses::BoundAddresses;
 
 /// Returns the line that lists the addresses of a node. People read it, and so do programs that start a node.
-pub(crate) fn listening_line(config: &Config, addresses: &Addresses) -> String {
+pub(crate) fn listening_line(config: &Config, addresses: &BoundAddresses) -> String {
     let urls = config.listen.iter().map(|listener| {
         let scheme = if listener.tls.is_some() { "https" } else { "http" };
         format!("{scheme}://{}", listener.address)

@@ -23,7 +23,7 @@ impl KubernetesStatus {
         match *self {}
     }
 
-    pub(super) fn is_applied(&self) -> bool {
+    pub(super) fn has_applied_translation(&self) -> bool {
         match *self {}
     }
 
@@ -33,7 +33,7 @@ impl KubernetesStatus {
 }
 
 impl KubernetesState {
-    pub(super) async fn changed(&self) {
+    pub(super) async fn translation_changed(&self) {
         match *self {}
     }
 
@@ -45,7 +45,7 @@ impl KubernetesState {
         match *self {}
     }
 
-    pub(super) fn record_applied(&self) {
+    pub(super) fn record_config_applied(&self) {
         match *self {}
     }
 }
@@ -57,11 +57,11 @@ impl KubernetesWatcher {
         )
     }
 
-    pub(super) fn objects(&self) -> Arc<KubernetesState> {
+    pub(super) fn state(&self) -> Arc<KubernetesState> {
         match *self {}
     }
 
-    pub(super) fn addresses(&self) -> watch::Receiver<ServiceAddresses> {
+    pub(super) fn subscribe_to_addresses(&self) -> watch::Receiver<ServiceAddresses> {
         match *self {}
     }
 
@@ -69,15 +69,15 @@ impl KubernetesWatcher {
         match *self {}
     }
 
-    pub(super) fn record_rejection(&self, _: &ReloadError) {
+    pub(super) fn record_rejected_reload(&self, _: &ReloadError) {
         match *self {}
     }
 
-    pub(super) fn recheck_blockers(&self) {
+    pub(super) fn recheck_reload_blockers(&self) {
         match *self {}
     }
 
-    pub(super) fn resign(&self) {
+    pub(super) fn release_leader_lease(&self) {
         match *self {}
     }
 

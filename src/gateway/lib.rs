@@ -27,7 +27,7 @@ mod signals;
 mod signing_keys;
 mod standalone;
 
-pub use self::config::addresses::Addresses;
+pub use self::config::addresses::BoundAddresses;
 pub use self::config::file_watch::FileDigests;
 pub use self::config::source::{ConfigLoader, ConfigSource};
 #[cfg(feature = "kubernetes")]

@@ -26,7 +26,7 @@ use weir_telemetry::log::{info, warn};
 
 use crate::admin::node::NodeParts;
 use crate::admin::snapshots::SnapshotTask;
-use crate::config::addresses::{Addresses, BoundConfig};
+use crate::config::addresses::{BoundAddresses, ConfigWithBoundAddresses};
 use crate::config::reload_stats::ReloadStats;
 use crate::config::source::ConfigSource;
 use crate::kubernetes::KubernetesWatcher;
@@ -47,7 +47,7 @@ pub enum ShutdownOutcome {
 
 /// One running gateway node.
 pub struct Gateway {
-    pub(crate) config: Arc<ArcSwap<BoundConfig>>,
+    pub(crate) config: Arc<ArcSwap<ConfigWithBoundAddresses>>,
     /// The files that the last loaded configuration refers to.
     pub(crate) referenced_files: Vec<PathBuf>,
     pub(crate) proxy: Proxy,
@@ -57,17 +57,17 @@ pub struct Gateway {
     admin: Admin,
     /// The background tasks for readiness, usage history and occupancy metrics. Dropping the set aborts them.
     _tasks: JoinSet<()>,
-    pub(crate) addresses: Addresses,
+    pub(crate) bound_addresses: BoundAddresses,
     snapshots: Option<SnapshotTask>,
     /// The watcher of Kubernetes resources, if it is enabled.
     pub(crate) kubernetes: Option<KubernetesWatcher>,
-    pub(crate) parts: Arc<NodeParts>,
+    pub(crate) node_parts: Arc<NodeParts>,
 }
 
 /// The parts of `weir ratelimit` that a starting node needs.
 pub(crate) struct StandaloneParts {
     pub(crate) service: Arc<Standalone>,
-    pub(crate) address: SocketAddr,
+    pub(crate) service_address: SocketAddr,
     pub(crate) seeds: DynamicSeeds,
 }
 
@@ -136,11 +136,11 @@ impl Gateway {
     /// # Errors
     /// An address cannot be bound, or the gossip keyring is wrong. Nothing is left running.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Self::start_with(config, None).await
+        Self::start_with_standalone(config, None).await
     }
 
     /// Like [`Self::start`]. With `attachment`, the caller starts the rate limit service.
-    pub(crate) async fn start_with(
+    pub(crate) async fn start_with_standalone(
         config: Config,
         attachment: Option<StandaloneParts>,
     ) -> anyhow::Result<Self> {
@@ -171,7 +171,7 @@ impl Gateway {
         let (proxy, proxy_metrics) = start_proxy(&config, &startup, objects.as_ref())?;
         let draining = Arc::new(AtomicBool::new(false));
         let is_ready = {
-            let (ready, draining) = (startup.ready(), Arc::clone(&draining));
+            let (ready, draining) = (startup.watch_readiness(), Arc::clone(&draining));
             Arc::new(move || *ready.borrow() && !draining.load(Ordering::Acquire))
         };
         let on_urgent = Arc::clone(startup.gossip_waker());
@@ -188,7 +188,7 @@ impl Gateway {
         for (listener, address) in config.listen.iter_mut().zip(proxy.addresses()) {
             listener.address = *address;
         }
-        let attached = attachment.as_ref().map(|attachment| attachment.address);
+        let attached = attachment.as_ref().map(|attachment| attachment.service_address);
         config.ratelimit.listen = ratelimit.as_ref().map(RatelimitService::address).or(attached);
         let (standalone, seeds) = attachment.map(|it| (it.service, it.seeds)).unzip();
         let ratelimit_metrics = match &standalone {
@@ -196,13 +196,13 @@ impl Gateway {
             None => ratelimit.as_ref().map(RatelimitService::metrics),
         };
         let reloads = Arc::<ReloadStats>::default();
-        reloads.problems.store(problems::config_problems(&config));
+        reloads.config_problems.store(problems::config_problems(&config));
         let parts = problems::ProblemSources {
             reloads: Arc::clone(&reloads),
             proxy: Arc::clone(&proxy_metrics),
             kubernetes: objects.as_ref().map(KubernetesWatcher::status),
         };
-        let sources = parts.into_sources(ratelimit_metrics.clone(), standalone.as_deref());
+        let sources = parts.into_monitor_sources(ratelimit_metrics.clone(), standalone.as_deref());
         let node = startup.join(&mut config, seeds, sources).await;
         let node = node.context("failed to start gossip")?;
         let cluster = Arc::clone(node.cluster());
@@ -212,8 +212,8 @@ impl Gateway {
             cluster.set_credentials_digest(digest).await?;
         }
 
-        let config = Arc::new(ArcSwap::from_pointee(BoundConfig::from(config)));
-        reloads.record_load();
+        let config = Arc::new(ArcSwap::from_pointee(ConfigWithBoundAddresses::from(config)));
+        reloads.record_load_time();
         let writer = SnapshotFile::from_config(&config.load())
             .map(|file| SnapshotWriter::new(file, Arc::clone(&cluster)));
         let observed = NodeParts {
@@ -228,11 +228,11 @@ impl Gateway {
             is_draining: draining,
             is_closed: AtomicBool::new(false),
             kubernetes: objects.as_ref().map(KubernetesWatcher::status),
-            occupancy: Arc::default(),
-            signing_key_wait: signing_keys::SigningKeyWait::default(),
+            occupancy_gauges: Arc::default(),
+            signing_key_wait: signing_keys::SigningKeyReadinessGate::default(),
             monitor: Arc::clone(node.monitor()),
         };
-        let addresses = Addresses {
+        let addresses = BoundAddresses {
             listen: proxy.addresses().to_vec(),
             admin: config.load().admin.listen,
             gossip: cluster.gossip_address(),
@@ -244,7 +244,8 @@ impl Gateway {
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&observed).maintain_history());
         tasks.spawn(admin::node::publish_readiness(Arc::clone(&observed)));
-        tasks.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
+        tasks
+            .spawn(Arc::clone(&observed.occupancy_gauges).sample_periodically(Arc::clone(&observed.limiter)));
         let admin = admin.serve(Arc::clone(&observed) as _, config.load().admin.token.as_deref());
         Ok(Self {
             referenced_files: config.load().files_read_at_reload(),
@@ -255,25 +256,25 @@ impl Gateway {
             cluster,
             admin,
             _tasks: tasks,
-            addresses,
+            bound_addresses: addresses,
             snapshots,
             kubernetes: objects,
-            parts: observed,
+            node_parts: observed,
         })
     }
 
     /// Returns the addresses that the node has bound.
     #[must_use]
-    pub fn addresses(&self) -> &Addresses {
-        &self.addresses
+    pub fn bound_addresses(&self) -> &BoundAddresses {
+        &self.bound_addresses
     }
 
     /// Reports not ready, and keeps serving for `proxy.drain_delay` so that load balancers can react. In the second half of the
     /// delay, when they send no new clients, remaining clients are asked to reconnect elsewhere.
     pub async fn begin_drain(&self) {
-        self.parts.is_draining.store(true, Ordering::Release);
+        self.node_parts.is_draining.store(true, Ordering::Release);
         if let Some(objects) = &self.kubernetes {
-            objects.resign();
+            objects.release_leader_lease();
         }
         let delay = self.config.load().proxy.drain_delay;
         if delay.is_zero() {
@@ -291,8 +292,8 @@ impl Gateway {
     /// Stops the node in order: reports not ready, drains clients, sends the final counts to the peers, and leaves the cluster.
     /// The admin API closes last, so that the shutdown can be observed.
     pub async fn stop(self) {
-        self.parts.is_draining.store(true, Ordering::Release);
-        self.parts.is_closed.store(true, Ordering::Release);
+        self.node_parts.is_draining.store(true, Ordering::Release);
+        self.node_parts.is_closed.store(true, Ordering::Release);
         let drain_timeout = self.config.load().proxy.drain_timeout;
         let service = async {
             if let Some(service) = self.ratelimit {
@@ -306,8 +307,8 @@ impl Gateway {
                 "drain timed out; aborted in-flight requests"
             );
         }
-        if let Some(snapshots) = self.snapshots.filter(|_| self.parts.has_rules()) {
-            snapshots.stop().await;
+        if let Some(snapshots) = self.snapshots.filter(|_| self.node_parts.has_received_rules()) {
+            snapshots.stop_with_final_snapshot().await;
         }
         if let Some(objects) = self.kubernetes {
             objects.stop().await;
@@ -332,9 +333,9 @@ impl Gateway {
     /// file.
     fn print_banner(&self, source: &ConfigSource) -> anyhow::Result<()> {
         let config = self.config.load();
-        let mut lines = banner::listening_line(&config, &self.addresses);
+        let mut lines = banner::listening_line(&config, &self.bound_addresses);
         if source.file.paths().next().is_none() && !config.kubernetes.enabled {
-            lines.push_str(&banner::getting_started_text(&config, self.addresses.admin));
+            lines.push_str(&banner::getting_started_text(&config, self.bound_addresses.admin));
         }
         weir_telemetry::output::print(lines).context("failed to write to standard output")
     }
@@ -369,7 +370,7 @@ fn start_proxy(
     let (limiter, waker) = (Arc::clone(startup.limiter()), Arc::clone(startup.gossip_waker()));
     let shared = ProxyShared::new(Arc::new(config.clone()), limiter, hasher, waker);
     let shared = match objects {
-        Some(objects) => shared.with_services(objects.addresses()),
+        Some(objects) => shared.with_services(objects.subscribe_to_addresses()),
         None => shared,
     };
     let log = AccessLog::open(&config.access_log)
@@ -378,8 +379,8 @@ fn start_proxy(
     let shared = Arc::new(shared.with_access_log(log).with_tracer(tracer));
     // Clients wait until this node has its peers' counts. After a fast restart, requests arrive before any load balancer
     // notices that the node is not ready, and it would admit hits that the cluster has already used.
-    let is_open = if config.shares_counters() {
-        startup.ready()
+    let is_open = if config.has_replicated_rules() {
+        startup.watch_readiness()
     } else {
         watch::channel(true).1
     };

@@ -17,18 +17,18 @@ use weir_proxy::{AccessLog, FileFinding, inspect_files};
 #[must_use]
 pub fn preflight_check(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     let mut findings = inspect_files(config, now);
-    findings.extend(check_features(config));
+    findings.extend(check_cargo_features(config));
     findings.extend(check_gossip_keys(config));
-    findings.extend(check_snapshot(config));
+    findings.extend(check_snapshot_path(config));
     findings.extend(check_access_log(config));
     findings.extend(check_addresses(config));
-    findings.extend(check_weights(config));
+    findings.extend(check_upstream_weights(config));
     findings.extend(check_frame_version(config));
     findings.extend(check_escaped_slashes(config));
     findings
 }
 
-fn warning(key: impl Into<String>, problem: impl Into<String>, remedy: &'static str) -> FileFinding {
+fn warning_finding(key: impl Into<String>, problem: impl Into<String>, remedy: &'static str) -> FileFinding {
     FileFinding {
         key: key.into(),
         is_fault: false,
@@ -37,15 +37,15 @@ fn warning(key: impl Into<String>, problem: impl Into<String>, remedy: &'static 
     }
 }
 
-fn fatal(key: &str, problem: String, remedy: &'static str) -> FileFinding {
+fn fatal_finding(key: &str, problem: String, remedy: &'static str) -> FileFinding {
     FileFinding {
         is_fault: true,
-        ..warning(key, problem, remedy)
+        ..warning_finding(key, problem, remedy)
     }
 }
 
 /// Reports settings that need a Cargo feature that this build lacks.
-fn check_features(config: &Config) -> impl Iterator<Item = FileFinding> {
+fn check_cargo_features(config: &Config) -> impl Iterator<Item = FileFinding> {
     let lacks_kubernetes = config.kubernetes.enabled && !cfg!(feature = "kubernetes");
     let lacks_otlp = config.tracing.endpoint.is_some() && !cfg!(feature = "otlp");
     let missing = [
@@ -55,7 +55,7 @@ fn check_features(config: &Config) -> impl Iterator<Item = FileFinding> {
     missing.into_iter().flatten().map(|(key, feature)| {
         let problem = format!("this build of Weir lacks the Cargo feature `{feature}`");
         let remedy = "use a build with the default features, or remove the setting";
-        fatal(key, problem, remedy)
+        fatal_finding(key, problem, remedy)
     })
 }
 
@@ -65,7 +65,7 @@ fn check_escaped_slashes(config: &Config) -> Option<FileFinding> {
     let problem = "with `pass`, `/admin%2Fx` bypasses the access control of an Ingress path `/admin`";
     let remedy = "use `check` or `refuse` if any Ingress restricts access";
     let is_exposed = config.kubernetes.enabled && config.routing.escaped_slashes == EscapedSlashes::Pass;
-    is_exposed.then(|| warning("routing.escaped_slashes", problem, remedy))
+    is_exposed.then(|| warning_finding("routing.escaped_slashes", problem, remedy))
 }
 
 fn check_gossip_keys(config: &Config) -> Option<FileFinding> {
@@ -80,12 +80,12 @@ fn check_gossip_keys(config: &Config) -> Option<FileFinding> {
         ClusterError::KeyFile { source, .. } => format!("{error}: {source}"),
         other => other.to_string(),
     };
-    Some(fatal(key, problem, remedy))
+    Some(fatal_finding(key, problem, remedy))
 }
 
 /// Checks the snapshot path. Only a missing directory is fatal, because a node serves despite a full disk or a damaged file.
-fn check_snapshot(config: &Config) -> Vec<FileFinding> {
-    const KEY: &str = "limits.snapshot.path";
+fn check_snapshot_path(config: &Config) -> Vec<FileFinding> {
+    const SNAPSHOT_PATH_KEY: &str = "limits.snapshot.path";
     let Some(file) = SnapshotFile::from_config(config) else {
         return Vec::new();
     };
@@ -93,16 +93,16 @@ fn check_snapshot(config: &Config) -> Vec<FileFinding> {
     let unwritable = |error| format!("cannot write snapshots to {path}: {error}");
     if let Err(error) = file.check_directory() {
         let remedy = "use a path in an existing directory";
-        return vec![fatal(KEY, unwritable(error), remedy)];
+        return vec![fatal_finding(SNAPSHOT_PATH_KEY, unwritable(error), remedy)];
     }
     let write = file.probe_write().err().map(|error| {
         let remedy = "give the user that runs Weir write access to the directory, and check its free space";
-        warning(KEY, unwritable(error), remedy)
+        warning_finding(SNAPSHOT_PATH_KEY, unwritable(error), remedy)
     });
     let load = file.open().err().map(|error| {
         let problem = format!("a node would start without the snapshot {path}: {error}");
         let remedy = "use the `cluster.id` and the identity secret that wrote it";
-        warning(KEY, problem, remedy)
+        warning_finding(SNAPSHOT_PATH_KEY, problem, remedy)
     });
     write.into_iter().chain(load).collect()
 }
@@ -111,26 +111,26 @@ fn check_access_log(config: &Config) -> Option<FileFinding> {
     if config.access_log.format.is_none() && matches!(config.access_log.path, AccessLogPath::File(_)) {
         let problem = "this path is unused because the access log is disabled";
         let remedy = "set `access_log.format` to `json` or `text`";
-        return Some(warning("access_log.path", problem, remedy));
+        return Some(warning_finding("access_log.path", problem, remedy));
     }
     let error = AccessLog::check(&config.access_log).err()?;
     let problem = format!("cannot open the access log {}: {error}", config.access_log.path);
     let remedy = "use a path that Weir has permission to write";
-    Some(fatal("access_log.path", problem, remedy))
+    Some(fatal_finding("access_log.path", problem, remedy))
 }
 
 /// Warns about routes whose upstream weights are all 0, so that every request fails.
-fn check_weights(config: &Config) -> Vec<FileFinding> {
+fn check_upstream_weights(config: &Config) -> Vec<FileFinding> {
     let routes = config.routes.iter().enumerate();
     let unserved = routes.filter(|(_, route)| match &route.action {
         // The model selects the upstream.
-        _ if (config.extensions.llm(route)).is_some_and(|llm| !llm.models.is_empty()) => false,
+        _ if (config.extensions.llm(route)).is_some_and(|llm| !llm.upstreams_by_model.is_empty()) => false,
         RouteAction::Split(parts) => parts.iter().all(|part| part.weight == 0),
         _ => false,
     });
     let problem = "all upstream weights are 0, so every request returns 500";
     let remedy = "set `weight` above 0 for at least one upstream";
-    let finding = |(index, _)| warning(format!("routes[{index}].upstreams"), problem, remedy);
+    let finding = |(index, _)| warning_finding(format!("routes[{index}].upstreams"), problem, remedy);
     unserved.map(finding).collect()
 }
 
@@ -141,7 +141,7 @@ fn check_frame_version(config: &Config) -> Option<FileFinding> {
             "version {version} disables burst protection, so bursts can exceed limits in gossip mode"
         );
         let remedy = "remove the setting once a rollback is no longer needed";
-        warning("sync.frame_version", problem, remedy)
+        warning_finding("sync.frame_version", problem, remedy)
     })
 }
 
@@ -157,7 +157,7 @@ fn check_addresses(config: &Config) -> Vec<FileFinding> {
         Some(bind_warning(key, address, &sockets::probe(address).err()?))
     });
     let gossip = config.cluster.gossip;
-    let udp = sockets::probe_host(gossip.ip()).err();
+    let udp = sockets::check_ip_is_local(gossip.ip()).err();
     let udp = udp.map(|error| bind_warning("cluster.gossip".to_owned(), gossip, &error));
     tcp.chain(udp).collect()
 }
@@ -165,9 +165,9 @@ fn check_addresses(config: &Config) -> Vec<FileFinding> {
 fn bind_warning(key: String, address: SocketAddr, error: &io::Error) -> FileFinding {
     if error.kind() != io::ErrorKind::AddrInUse {
         let problem = format!("cannot listen on `{address}` on this host: {error}");
-        return warning(key, problem, "");
+        return warning_finding(key, problem, "");
     }
     let problem = format!("address `{address}` is already in use, so a new node would fail to start");
     let remedy = "stop the process that uses it, unless it is the node you are about to reload";
-    warning(key, problem, remedy)
+    warning_finding(key, problem, remedy)
 }

@@ -14,8 +14,10 @@ use crate::kubernetes::KubernetesStatus;
 
 /// Returns the problems that follow from `config` alone.
 pub(super) fn config_problems(config: &Config) -> Arc<Vec<Problem>> {
-    let evasion = config.evasion_warning().map(|why| Problem::RuleEvadable { why });
-    let gap = config.forward_auth_gap();
+    let evasion = config
+        .limit_evasion_warning()
+        .map(|why| Problem::RuleEvadable { why });
+    let gap = config.forward_auth_limit_warning();
     let gap = gap.map(|why| Problem::ForwardAuthIncomplete { why });
     Arc::new(evasion.into_iter().chain(gap).collect())
 }
@@ -29,21 +31,23 @@ pub(super) struct ProblemSources {
 
 impl ProblemSources {
     /// Returns the inputs of the monitor, for a node that may also have the rate limit `service`.
-    pub(super) fn into_sources(
+    pub(super) fn into_monitor_sources(
         self,
         service: Option<Arc<RatelimitMetrics>>,
         standalone: Option<&Standalone>,
     ) -> MonitorSources {
         let mut sources = MonitorSources::default();
-        sources.decision_counts.push(Arc::clone(self.proxy.decisions()));
+        sources
+            .decision_counts
+            .push(Arc::clone(self.proxy.decision_counts()));
         let decisions = service.iter().map(|service| Arc::clone(service.decisions()));
         sources.decision_counts.extend(decisions);
         sources.problem_sets.push(Arc::clone(self.proxy.problems()));
-        let shared = standalone.map(|standalone| standalone.problems.shared());
+        let shared = standalone.map(|standalone| standalone.problems.clone_inner());
         sources.problem_sets.extend(shared);
         if let Some(service) = service {
             sources.problem_sets.push(Arc::clone(service.problems()));
-            sources.service_lease_wait = Some(Box::new(move || service.envoy_lease_wait()));
+            sources.rls_lease_wait_max = Some(Box::new(move || service.envoy_lease_wait_max()));
         }
         sources.detect_problems = Some(Box::new(move || self.detect()));
         sources
@@ -53,11 +57,11 @@ impl ProblemSources {
         let proxy = &self.proxy;
         proxy
             .problems()
-            .track(Problem::MemoryPressure, proxy.shed_for_memory());
-        if let Some(address) = proxy.untrusted_proxy().map(|address| address.to_string()) {
+            .raise_if_increased(Problem::MemoryPressure, proxy.shed_for_memory());
+        if let Some(address) = proxy.detect_untrusted_proxy().map(|address| address.to_string()) {
             proxy.problems().raise_event(Problem::ProxyNotTrusted { address });
         }
-        let mut problems = Vec::clone(&self.reloads.problems.load());
+        let mut problems = Vec::clone(&self.reloads.config_problems.load());
         let reload_error = self.reloads.last_error();
         problems.extend(reload_error.map(|why| Problem::ReloadRefused { why }));
         let is_refused = proxy.refuses_certificates();
@@ -75,7 +79,7 @@ impl ProblemSources {
         }
         let upstreams = proxy.failing_upstreams().into_iter();
         problems.extend(upstreams.map(|(name, why)| Problem::UpstreamFails { name, why }));
-        problems.extend(super::signing_keys::problems(proxy));
+        problems.extend(super::signing_keys::key_fetch_problems(proxy));
         problems
     }
 }

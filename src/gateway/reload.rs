@@ -18,7 +18,7 @@ use weir_config::ConfigErrors;
 use weir_proxy::{NextGeneration, ReloadError, Reloader};
 use weir_ratelimit_service::RatelimitService;
 
-use crate::config::addresses::{Addresses, BoundConfig};
+use crate::config::addresses::{BoundAddresses, ConfigWithBoundAddresses};
 use crate::config::file_watch::{FileDigests, FileWatcher};
 use crate::config::source::{ConfigLoader, ConfigSource};
 use crate::kubernetes::{KubernetesState, KubernetesWatcher};
@@ -26,10 +26,10 @@ use crate::lifecycle::Gateway;
 
 /// The pause after a reload, so that requests routed under the previous rules reach the limiter before the rules change again.
 /// The limiter retains those rules while a request waits.
-pub(super) const RELOAD_PAUSE: Duration = Duration::from_millis(10);
+pub(super) const PAUSE_AFTER_RELOAD: Duration = Duration::from_millis(10);
 
 /// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+const KUBERNETES_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The reason why a reload failed and changed nothing.
 #[derive(Debug, Error)]
@@ -71,20 +71,20 @@ impl Gateway {
         source: &ConfigSource,
     ) -> Infallible {
         let mut files = self.watch_files(source, source.file.clone()).await;
-        let objects = self.kubernetes.as_ref().map(KubernetesWatcher::objects);
+        let objects = self.kubernetes.as_ref().map(KubernetesWatcher::state);
         let load = match &objects {
-            Some(objects) => objects.merged_loader(&source.load),
-            None => Arc::clone(&source.load),
+            Some(objects) => objects.merged_loader(&source.loader),
+            None => Arc::clone(&source.loader),
         };
         let config = Arc::clone(&self.config);
         let mut must_retry = false;
-        let mut retries = tokio::time::interval(RETRY_INTERVAL);
+        let mut retries = tokio::time::interval(KUBERNETES_RETRY_INTERVAL);
         retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             {
                 // This future outlives changes of the resources, which may come more often than the files are polled.
-                let mut file_change = pin!(files_changed(&config, &mut files));
-                let file_error = self.parts.reload_stats.last_error.load_full();
+                let mut file_change = pin!(wait_for_file_change(&config, &mut files));
+                let file_error = self.node_parts.reload_stats.last_error.load_full();
                 loop {
                     tokio::select! {
                         hangup = hangups.recv() => match hangup {
@@ -95,9 +95,9 @@ impl Gateway {
                             weir_telemetry::log::info!("configuration file changed; reloading");
                             break;
                         }
-                        () = resources_changed(objects.as_deref()) => weir_telemetry::log::info!("Kubernetes resources changed; reloading"),
+                        () = wait_for_kubernetes_change(objects.as_deref()) => weir_telemetry::log::info!("Kubernetes resources changed; reloading"),
                         _ = retries.tick(), if objects.is_some() => {
-                            self.kubernetes.iter().for_each(KubernetesWatcher::recheck_blockers);
+                            self.kubernetes.iter().for_each(KubernetesWatcher::recheck_reload_blockers);
                             if !must_retry {
                                 continue;
                             }
@@ -108,9 +108,9 @@ impl Gateway {
                     let cached = objects.cached_file_loader();
                     must_retry = !self.reload_with(Some(objects), &cached).await;
                     if !must_retry {
-                        self.parts.reload_stats.last_error.store(file_error.clone());
+                        self.node_parts.reload_stats.last_error.store(file_error.clone());
                     }
-                    tokio::time::sleep(RELOAD_PAUSE).await;
+                    tokio::time::sleep(PAUSE_AFTER_RELOAD).await;
                 }
             }
             // Hashes the files before they are read, so that no later change is missed.
@@ -118,17 +118,17 @@ impl Gateway {
             let before = run_blocking(move || FileDigests::at(paths)).await;
             must_retry &= !self.reload_with(objects.as_ref(), &load).await;
             files = self.watch_files(source, before).await;
-            tokio::time::sleep(RELOAD_PAUSE).await;
+            tokio::time::sleep(PAUSE_AFTER_RELOAD).await;
         }
     }
 
     /// Reloads, and reports the outcome to `objects`. Returns whether the reload succeeded.
     async fn reload_with(&mut self, objects: Option<&Arc<KubernetesState>>, load: &ConfigLoader) -> bool {
         let outcome = self.try_reload(load).await;
-        self.record_outcome(&outcome);
+        self.record_reload_outcome(&outcome);
         match (objects.zip(self.kubernetes.as_ref()), &outcome) {
-            (Some((objects, _)), Ok(())) => objects.record_applied(),
-            (Some((_, followed)), Err(ReloadFailure::Proxy(error))) => followed.record_rejection(error),
+            (Some((objects, _)), Ok(())) => objects.record_config_applied(),
+            (Some((_, followed)), Err(ReloadFailure::Proxy(error))) => followed.record_rejected_reload(error),
             _ => {}
         }
         outcome.is_ok()
@@ -147,27 +147,27 @@ impl Gateway {
         self.reload_with(None, load).await
     }
 
-    fn record_outcome(&self, outcome: &Result<(), ReloadFailure>) {
+    fn record_reload_outcome(&self, outcome: &Result<(), ReloadFailure>) {
         let count = match outcome {
             Ok(()) => {
                 weir_telemetry::log::info!("configuration reloaded");
-                self.parts.reload_stats.record_load();
-                self.parts.record_meter_ids();
+                self.node_parts.reload_stats.record_load_time();
+                self.node_parts.record_meter_ids();
                 self.warn_about_overrides();
-                &self.parts.reload_stats.applied
+                &self.node_parts.reload_stats.applied_count
             }
             Err(error) => {
                 for error in error.reasons() {
                     weir_telemetry::log::error!(%error, "configuration reload failed; keeping the previous configuration");
                 }
-                &self.parts.reload_stats.rejected
+                &self.node_parts.reload_stats.rejected_count
             }
         };
         count.fetch_add(1, Relaxed);
         let failure = outcome.as_ref().err();
         let reasons = failure.into_iter().flat_map(ReloadFailure::reasons);
         let first_reason = reasons.map(Arc::new).next();
-        self.parts.reload_stats.last_error.store(first_reason);
+        self.node_parts.reload_stats.last_error.store(first_reason);
     }
 
     /// Logs a warning for each rule with a runtime override, because that takes precedence over the reloaded file.
@@ -185,7 +185,7 @@ impl Gateway {
 
     async fn try_reload(&mut self, load: &ConfigLoader) -> Result<(), ReloadFailure> {
         let load = Arc::clone(load);
-        let (preparation, addresses) = (self.proxy.reloader(), self.addresses.clone());
+        let (preparation, addresses) = (self.proxy.reloader(), self.bound_addresses.clone());
         let read_config = move || LoadedConfig::new(&load, &preparation, &addresses);
         let LoadedConfig { files, prepared } = tokio::task::spawn_blocking(read_config).await??;
         // Stored even if the reload fails, because one of these files may be the cause.
@@ -195,7 +195,7 @@ impl Gateway {
         let listen = next.addresses();
         let filter = next.config().log.filter.clone();
         next.wait_for_dns().await;
-        let follower = self.ratelimit.as_ref().map(RatelimitService::reloader);
+        let follower = self.ratelimit.as_ref().map(RatelimitService::reload_callback);
         let active = Arc::clone(&self.config);
         // Once started, this runs to completion even if the caller is cancelled.
         let publish = move || {
@@ -209,14 +209,20 @@ impl Gateway {
         };
         let previous = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
-        self.parts.reload_stats.problems.store(prepared.problems);
-        let mut announced = self.cluster.set_credentials_digest(prepared.credentials).await;
+        self.node_parts
+            .reload_stats
+            .config_problems
+            .store(prepared.problems);
+        let mut announced = self
+            .cluster
+            .set_credentials_digest(prepared.credentials_digest)
+            .await;
         if prepared.digest != previous {
             announced = announced.and(self.cluster.set_config_digest(prepared.digest).await);
         }
-        if self.addresses.listen != listen {
+        if self.bound_addresses.listen != listen {
             announced = announced.and(self.cluster.set_listen(&listen).await);
-            self.addresses.listen = listen;
+            self.bound_addresses.listen = listen;
         }
         if let Err(error) = announced {
             weir_telemetry::log::warn!(%error, "failed to announce the new configuration to peers");
@@ -235,25 +241,29 @@ struct LoadedConfig {
 /// A configuration that is ready to be applied.
 struct PreparedReload {
     next_generation: NextGeneration,
-    bound_config: BoundConfig,
+    bound_config: ConfigWithBoundAddresses,
     digest: String,
-    credentials: Option<String>,
+    credentials_digest: Option<String>,
     problems: Arc<Vec<weir_telemetry::problem::Problem>>,
 }
 
 impl LoadedConfig {
     /// Loads and prepares the configuration; blocks.
-    fn new(load: &ConfigLoader, preparation: &Reloader, addresses: &Addresses) -> Result<Self, ConfigErrors> {
+    fn new(
+        load: &ConfigLoader,
+        preparation: &Reloader,
+        addresses: &BoundAddresses,
+    ) -> Result<Self, ConfigErrors> {
         let config = load()?;
         let files = config.files_read_at_reload();
         let prepared = preparation.prepare(config).map(|next| {
-            let addresses = Addresses {
+            let addresses = BoundAddresses {
                 listen: next.addresses(),
                 ..addresses.clone()
             };
             PreparedReload {
                 digest: next.config().digest(),
-                credentials: next.config().credentials_digest(),
+                credentials_digest: next.config().credentials_digest(),
                 problems: super::problems::config_problems(next.config()),
                 bound_config: addresses.apply_to(next.config()),
                 next_generation: next,
@@ -264,15 +274,15 @@ impl LoadedConfig {
 }
 
 /// Waits until the configuration from Kubernetes resources changes. Never completes without `objects`.
-async fn resources_changed(objects: Option<&KubernetesState>) {
+async fn wait_for_kubernetes_change(objects: Option<&KubernetesState>) {
     match objects {
-        Some(objects) => objects.changed().await,
+        Some(objects) => objects.translation_changed().await,
         None => pending().await,
     }
 }
 
 /// Waits until a file of the active configuration changes. Never completes if `reload.interval` is not set.
-async fn files_changed(config: &ArcSwap<BoundConfig>, files: &mut FileWatcher) {
+async fn wait_for_file_change(config: &ArcSwap<ConfigWithBoundAddresses>, files: &mut FileWatcher) {
     let Some(interval) = config.load().reload.interval else {
         return pending().await;
     };
@@ -280,7 +290,7 @@ async fn files_changed(config: &ArcSwap<BoundConfig>, files: &mut FileWatcher) {
         tokio::time::sleep(interval).await;
         let paths = files.paths();
         let now = run_blocking(move || FileDigests::at(paths)).await;
-        if files.is_settled_change(now) {
+        if files.detect_stable_change(now) {
             return;
         }
     }

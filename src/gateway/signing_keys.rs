@@ -13,10 +13,10 @@ use weir_proxy::ProxyMetrics;
 use weir_telemetry::problem::Problem;
 
 /// The maximum length of a URL in a problem, short enough to be published to peers without further truncation.
-const URL_BYTES_MAX: usize = 200;
+const DISPLAYED_URL_BYTES_MAX: usize = 200;
 
 /// Returns a problem for each key set whose last fetch failed.
-pub(super) fn problems(proxy: &ProxyMetrics) -> Vec<Problem> {
+pub(super) fn key_fetch_problems(proxy: &ProxyMetrics) -> Vec<Problem> {
     let problem = |keys: &JwksCache| {
         let (url, why) = (truncated_url(keys), keys.last_error()?);
         Some(match keys.has_keys() {
@@ -33,29 +33,29 @@ pub(super) fn problems(proxy: &ProxyMetrics) -> Vec<Problem> {
 
 fn truncated_url(keys: &JwksCache) -> String {
     let mut url = keys.url().to_string();
-    url.truncate(url.floor_char_boundary(URL_BYTES_MAX));
+    url.truncate(url.floor_char_boundary(DISPLAYED_URL_BYTES_MAX));
     url
 }
 
 /// Delays a node's first readiness while a ready peer has JWT signing keys that this node lacks.
 #[derive(Default)]
-pub(super) struct SigningKeyWait {
-    has_ended: AtomicBool,
+pub(super) struct SigningKeyReadinessGate {
+    has_opened: AtomicBool,
 }
 
-impl SigningKeyWait {
+impl SigningKeyReadinessGate {
     /// Whether the node must still wait. Call it only when all other conditions are met, because the first `false` is final.
     pub(super) fn must_wait(&self, proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
-        if !self.has_ended.load(Relaxed) && !peer_has_missing_keys(proxy, cluster, monitor) {
-            self.has_ended.store(true, Relaxed);
+        if !self.has_opened.load(Relaxed) && !peer_has_keys_we_lack(proxy, cluster, monitor) {
+            self.has_opened.store(true, Relaxed);
         }
-        !self.has_ended.load(Relaxed)
+        !self.has_opened.load(Relaxed)
     }
 }
 
 /// Returns whether a ready peer has keys that this node lacks. A peer is assumed to have all keys that it does not report as
 /// missing.
-fn peer_has_missing_keys(proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
+fn peer_has_keys_we_lack(proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
     let keys = proxy.issuer_keys();
     let missing: Vec<_> = keys
         .iter()

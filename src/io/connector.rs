@@ -18,7 +18,7 @@ use tower::ServiceExt as _;
 use crate::resolver::{NameServers, look_up};
 
 /// The head start of each connection attempt over the next (RFC 8305 §5).
-const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+const HAPPY_EYEBALLS_DELAY: Duration = Duration::from_millis(250);
 
 /// Connects to external services. Callers apply their own timeout.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ impl Connector {
         let found = look_up(&resolver, host, &[]).await;
         let found =
             found.map_err(|error| io::Error::other(format!("DNS lookup of `{host}` failed: {error}")))?;
-        connect_first(interleave_families(&found.addresses).map(|ip| SocketAddr::new(ip, port))).await
+        race_connections(interleave_families(&found.addresses).map(|ip| SocketAddr::new(ip, port))).await
     }
 
     /// Connects through a CONNECT tunnel if `HTTPS_PROXY` applies to `host`, and otherwise directly.
@@ -200,8 +200,8 @@ fn interleave_families(addresses: &[IpAddr]) -> impl Iterator<Item = IpAddr> + u
         .flatten()
 }
 
-/// Starts the next attempt when one fails or takes [`ATTEMPT_DELAY`], and returns the first connection.
-async fn connect_first(mut addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
+/// Starts the next attempt when one fails or takes [`HAPPY_EYEBALLS_DELAY`], and returns the first connection.
+async fn race_connections(mut addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
     let (mut attempts, mut first_error) = (JoinSet::new(), None);
     loop {
         if let Some(address) = addresses.next() {
@@ -210,7 +210,7 @@ async fn connect_first(mut addresses: impl Iterator<Item = SocketAddr>) -> io::R
                 stream.map_err(|error| io::Error::new(error.kind(), format!("{address}: {error}")))
             });
         }
-        match tokio::time::timeout(ATTEMPT_DELAY, attempts.join_next()).await {
+        match tokio::time::timeout(HAPPY_EYEBALLS_DELAY, attempts.join_next()).await {
             Ok(Some(attempt)) => match attempt? {
                 Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
                 Err(error) => first_error = first_error.or(Some(error)),
@@ -228,7 +228,7 @@ mod tests {
 
     use super::*;
 
-    fn connector(variables: &[(&str, &str)]) -> Connector {
+    fn build_connector(variables: &[(&str, &str)]) -> Connector {
         let value = |name: &str| {
             variables
                 .iter()
@@ -255,14 +255,14 @@ mod tests {
         // Linux ignores further SYNs once the backlog is full.
         let _queued = TcpStream::connect(addresses[1]).await.unwrap();
         assert_eq!(
-            connect_first(addresses.into_iter())
+            race_connections(addresses.into_iter())
                 .await
                 .unwrap()
                 .peer_addr()
                 .unwrap(),
             addresses[2]
         );
-        let error = connect_first(addresses.into_iter().take(1)).await.unwrap_err();
+        let error = race_connections(addresses.into_iter().take(1)).await.unwrap_err();
         assert!(
             error.to_string().starts_with(&addresses[0].to_string()),
             "{error}"
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn no_proxy_and_loopback_bypass_the_proxy() {
-        let connector = connector(&[
+        let connector = build_connector(&[
             ("HTTPS_PROXY", ""),
             ("https_proxy", "proxy.test:3128"),
             ("NO_PROXY", ".svc, corp.test,10.0.0.0/8"),
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn no_proxy_accepts_wildcards_ports_and_spaces() {
         let exempt = "*.a.test b.test., c.test:8443,192.0.2.1:8443,[2001:db8::1]:8443,2001:db8::2";
-        let connector = connector(&[("HTTPS_PROXY", "proxy.test:3128"), ("NO_PROXY", exempt)]);
+        let connector = build_connector(&[("HTTPS_PROXY", "proxy.test:3128"), ("NO_PROXY", exempt)]);
         for (hosts, expected) in [
             (["id.a.test", "b.test", "2001:db8::2"], [false, false]),
             (["id.c.test", "192.0.2.1", "2001:db8::1"], [true, false]),
@@ -314,7 +314,7 @@ mod tests {
             "http://ann:a#/@b@proxy.test:3128",
             "ann:a%23%2F%40b@proxy.test:3128",
         ] {
-            let (_, proxy) = connector(&[("HTTPS_PROXY", url)])
+            let (_, proxy) = build_connector(&[("HTTPS_PROXY", url)])
                 .proxy_for("https", "id.test", 443)
                 .unwrap();
             assert_eq!(proxy.uri(), "http://proxy.test:3128/");
@@ -326,7 +326,7 @@ mod tests {
     async fn a_tunnel_carries_the_credentials_and_errors_do_not() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://ann:hush@{}", listener.local_addr().unwrap());
-        let connector = connector(&[("HTTPS_PROXY", &url)]);
+        let connector = build_connector(&[("HTTPS_PROXY", &url)]);
         for status in [200, 407] {
             let proxy = async {
                 let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());

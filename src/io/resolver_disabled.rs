@@ -26,7 +26,7 @@ impl NameServers {
     }
 
     /// Returns the resolver.
-    pub fn resolver_with(&mut self, _flags: CacheBypassFlags) -> Resolver {
+    pub fn resolver_with_flags(&mut self, _flags: CacheBypassFlags) -> Resolver {
         Resolver
     }
 }
@@ -34,14 +34,14 @@ impl NameServers {
 /// Returns the addresses of `name`.
 ///
 /// # Errors
-/// Always [`ResolveError::Failed`], because the standard library does not distinguish a missing name from a failed query.
+/// Always [`ResolveError::QueryFailed`], because the standard library does not distinguish a missing name from a failed query.
 pub async fn look_up(
     _resolver: &Resolver,
     name: &str,
     _known: &[IpAddr],
 ) -> Result<ResolvedAddresses, ResolveError> {
     let found = tokio::net::lookup_host((name, 0)).await;
-    let found = found.map_err(|error| ResolveError::Failed(error.to_string()))?;
+    let found = found.map_err(|error| ResolveError::QueryFailed(error.to_string()))?;
     Ok(ResolvedAddresses {
         addresses: found.map(|address| address.ip()).collect(),
         ttl: Duration::ZERO,

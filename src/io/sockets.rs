@@ -11,30 +11,30 @@ use socket2::{Domain, Protocol, Socket, Type};
 /// The length of each listener's accept queue. The kernel caps it at `somaxconn` (4,096 by default).
 const BACKLOG: i32 = 4096;
 /// The pause after an accept that failed for lack of descriptors or memory, when an immediate retry would fail too.
-pub const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
+pub const FD_EXHAUSTION_PAUSE: Duration = Duration::from_millis(50);
 
 /// Binds `address` once per thread. Port 0 becomes the same free port for all threads.
 ///
 /// # Errors
 /// The address cannot be bound, or another program listens on it. Sharing the port would split the clients between both
 /// programs.
-pub fn bind(address: SocketAddr, threads: usize) -> io::Result<(SocketAddr, Vec<StdListener>)> {
+pub fn bind_per_thread(address: SocketAddr, threads: usize) -> io::Result<(SocketAddr, Vec<StdListener>)> {
     if address.port() != 0 {
         // Without SO_REUSEPORT, the kernel rejects an address that already has a listener.
-        drop(open(address, false)?);
+        drop(open_listener(address, false)?);
     }
-    bind_shared(address, threads)
+    bind_overlapping(address, threads)
 }
 
-/// Like [`bind`], for an address that overlaps one that this process already listens on. Cannot detect whether another program
+/// Like [`bind_per_thread`], for an address that overlaps one that this process already listens on. Cannot detect whether another program
 /// of the same user shares it too.
 ///
 /// # Errors
 /// The address cannot be bound.
-pub fn bind_shared(address: SocketAddr, threads: usize) -> io::Result<(SocketAddr, Vec<StdListener>)> {
-    let first = open(address, true)?;
+pub fn bind_overlapping(address: SocketAddr, threads: usize) -> io::Result<(SocketAddr, Vec<StdListener>)> {
+    let first = open_listener(address, true)?;
     let bound = first.local_addr()?;
-    let more = (1..threads).map(|_| open(bound, true));
+    let more = (1..threads).map(|_| open_listener(bound, true));
     let listeners = std::iter::once(Ok(first))
         .chain(more)
         .collect::<io::Result<_>>()?;
@@ -56,11 +56,11 @@ pub fn probe(address: SocketAddr) -> io::Result<()> {
 ///
 /// # Errors
 /// No socket can be bound to it.
-pub fn probe_host(ip: IpAddr) -> io::Result<()> {
+pub fn check_ip_is_local(ip: IpAddr) -> io::Result<()> {
     UdpSocket::bind((ip, 0)).map(drop)
 }
 
-fn open(address: SocketAddr, reuse_port: bool) -> io::Result<StdListener> {
+fn open_listener(address: SocketAddr, reuse_port: bool) -> io::Result<StdListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(reuse_port)?;
@@ -73,7 +73,7 @@ fn open(address: SocketAddr, reuse_port: bool) -> io::Result<StdListener> {
 }
 
 /// Returns whether a connection failed because this host ran out of descriptors, ports or memory.
-pub fn is_local_exhaustion(error: &io::Error) -> bool {
+pub fn is_resource_exhaustion(error: &io::Error) -> bool {
     use libc::{EADDRNOTAVAIL, EMFILE, ENFILE, ENOBUFS, ENOMEM};
     let code = error.raw_os_error();
     code.is_some_and(|code| [EADDRNOTAVAIL, EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(&code))
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn accepted_connections_send_without_delay() {
-        let (address, listeners) = bind(([127, 0, 0, 1], 0).into(), 1).unwrap();
+        let (address, listeners) = bind_per_thread(([127, 0, 0, 1], 0).into(), 1).unwrap();
         listeners[0].set_nonblocking(false).unwrap();
         let _client = std::net::TcpStream::connect(address).unwrap();
         assert!(listeners[0].accept().unwrap().0.nodelay().unwrap());

@@ -5,10 +5,10 @@ use weir_config::document::Item;
 use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Layer, Node};
 
 use crate::converter::Converter;
-use crate::input::{self, Diagnostics, KongFile, Substitutions, Variables};
+use crate::input::{self, Diagnostics, KongFile, Substitutions, VariableLookup};
 use crate::model::Model;
-use crate::plugins::PolicyMapping;
-use crate::summary::{RouteOutline, Summary};
+use crate::plugins::SyncPolicyMapping;
+use crate::summary::{ConversionSummary, RouteSummaryEntry};
 
 /// The result of converting Kong files.
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ pub struct Conversion {
     /// The Kong settings that have no equivalent, each with Weir's behavior, in file order.
     pub findings: Vec<ConfigError>,
     /// The summary of how the routes were converted.
-    pub summary: Summary,
+    pub summary: ConversionSummary,
 }
 
 /// The result of converting an in-memory Kong configuration.
@@ -36,7 +36,7 @@ pub struct TreeConversion {
 ///
 /// # Errors
 /// The text is too large, is not YAML, is not a consistent Kong configuration, or converts to an invalid Weir configuration.
-pub fn convert(name: &str, text: &str, policies: PolicyMapping) -> Result<Conversion, ConfigErrors> {
+pub fn convert(name: &str, text: &str, policies: SyncPolicyMapping) -> Result<Conversion, ConfigErrors> {
     let source = KongFile {
         name: name.to_owned(),
         text: text.to_owned(),
@@ -50,8 +50,8 @@ pub fn convert(name: &str, text: &str, policies: PolicyMapping) -> Result<Conver
 /// As [`convert`].
 pub fn convert_all(
     sources: &[KongFile],
-    policies: PolicyMapping,
-    variables: Variables<'_>,
+    policies: SyncPolicyMapping,
+    variables: VariableLookup<'_>,
 ) -> Result<Conversion, ConfigErrors> {
     let mut root = input::merge_files(sources)?;
     input::substitute(&mut root, variables);
@@ -63,7 +63,7 @@ pub fn convert_all(
 ///
 /// # Errors
 /// As [`convert`], and if the value of a vault reference would be written.
-pub fn export(sources: &[KongFile], variables: Variables<'_>) -> Result<Conversion, ConfigErrors> {
+pub fn export(sources: &[KongFile], variables: VariableLookup<'_>) -> Result<Conversion, ConfigErrors> {
     let mut root = input::merge_files(sources)?;
     // Valid as a key, a header value and base64, and unique.
     let dummy_value = |name: &str| {
@@ -75,20 +75,26 @@ pub fn export(sources: &[KongFile], variables: Variables<'_>) -> Result<Conversi
     let mut trial = root.clone();
     let all = |name: &str| variables(name).or_else(|| Some(dummy_value(name)));
     let notes = Diagnostics::new(input::substitute(&mut trial, &all));
-    translate("", &trial, PolicyMapping::Followed, &notes);
+    build_weir_document("", &trial, SyncPolicyMapping::Followed, &notes);
     let optional = notes.substitutions.optional_variables();
 
     let needed = |name: &str| variables(name).or_else(|| optional.contains(name).then(|| dummy_value(name)));
     let substitutions = input::substitute(&mut root, &needed);
-    to_conversion(sources, &root, PolicyMapping::Followed, substitutions, variables)
+    to_conversion(
+        sources,
+        &root,
+        SyncPolicyMapping::Followed,
+        substitutions,
+        variables,
+    )
 }
 
 fn to_conversion(
     sources: &[KongFile],
     root: &Node,
-    policies: PolicyMapping,
+    policies: SyncPolicyMapping,
     substitutions: Substitutions,
-    variables: Variables<'_>,
+    variables: VariableLookup<'_>,
 ) -> Result<Conversion, ConfigErrors> {
     let name = sources.first().map_or("", |source| source.name.as_str());
     let (result, summary) = convert_root(name, root, policies, Diagnostics::new(substitutions), variables)?;
@@ -104,40 +110,40 @@ fn to_conversion(
 ///
 /// # Errors
 /// As [`convert`].
-pub fn convert_tree(tree: &Item, policies: PolicyMapping) -> Result<TreeConversion, ConfigErrors> {
+pub fn convert_tree(tree: &Item, policies: SyncPolicyMapping) -> Result<TreeConversion, ConfigErrors> {
     let mut root = tree.clone().into_node();
     input::forbid_vault_refs(&mut root);
     convert_root("", &root, policies, Diagnostics::default(), &|_| None).map(|(result, _)| result)
 }
 
-fn translate(
+fn build_weir_document(
     name: &str,
     root: &Node,
-    policies: PolicyMapping,
+    policies: SyncPolicyMapping,
     notes: &Diagnostics,
-) -> (Item, Vec<RouteOutline>) {
+) -> (Item, Vec<RouteSummaryEntry>) {
     let model = Model::read(root, notes);
     let converter = Converter::new(&model, notes);
-    let document = converter.document(name, &root.origin, policies);
+    let document = converter.build_document(name, &root.origin, policies);
     (document, converter.route_outlines())
 }
 
 fn convert_root(
     name: &str,
     root: &Node,
-    policies: PolicyMapping,
+    policies: SyncPolicyMapping,
     notes: Diagnostics,
-    variables: Variables<'_>,
-) -> Result<(TreeConversion, Summary), ConfigErrors> {
-    let (document, outlines) = translate(name, root, policies, &notes);
+    variables: VariableLookup<'_>,
+) -> Result<(TreeConversion, ConversionSummary), ConfigErrors> {
+    let (document, outlines) = build_weir_document(name, root, policies, &notes);
     let about_variables = notes
         .substitutions
-        .finish(variables, |at, problem, remedy| notes.error(at, problem, remedy));
-    let (mut findings, affects_requests) = notes.finish()?;
+        .collect_findings(variables, |at, problem, remedy| notes.error(at, problem, remedy));
+    let (mut findings, affects_requests) = notes.into_findings()?;
     let flagged = findings.iter().zip(affects_requests);
     let relevant = flagged.filter(|(_, concerns)| *concerns);
     let relevant: Vec<_> = relevant.map(|(finding, _)| finding).collect();
-    let summary = Summary::new(&outlines, &relevant);
+    let summary = ConversionSummary::new(&outlines, &relevant);
     findings.extend(about_variables);
     let environment = HostInfo {
         host_name: Some("kong".to_owned()),

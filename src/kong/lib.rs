@@ -28,8 +28,8 @@ mod tests;
 mod upstreams;
 
 pub use conversion::{Conversion, TreeConversion, convert, convert_all, convert_tree, export};
-pub use input::{KONG_FILE_BYTES_MAX, KongFile, Variables};
-pub use model::{LIMIT_PLUGINS, OBSERVER_PLUGINS};
-pub use plugins::{PolicyMapping, redirect_to};
-pub use routes::prefix_regex;
-pub use summary::Summary;
+pub use input::{KONG_FILE_BYTES_MAX, KongFile, VariableLookup};
+pub use model::{LIMIT_PLUGINS, OBSERVABILITY_PLUGINS};
+pub use plugins::{SyncPolicyMapping, redirect_to};
+pub use routes::allow_any_suffix;
+pub use summary::ConversionSummary;

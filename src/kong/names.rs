@@ -12,7 +12,7 @@ pub(crate) struct UniqueNames(HashSet<String>);
 
 impl UniqueNames {
     /// Returns a valid name that resembles `text` and is not taken yet.
-    pub(crate) fn unique(&mut self, text: &str) -> String {
+    pub(crate) fn allocate(&mut self, text: &str) -> String {
         let sanitize = |c: char| {
             if c.is_ascii_alphanumeric() || "-_.".contains(c) {
                 c

@@ -3,7 +3,7 @@
 use weir_config::document::Item;
 
 /// Writes keys that are omitted when they have no value.
-pub(crate) trait OptionalKeys {
+pub(crate) trait PutIfPresent {
     /// Puts a list or a section under `key`, unless it is empty.
     fn put_nonempty(&mut self, key: &str, item: Item);
 
@@ -11,15 +11,15 @@ pub(crate) trait OptionalKeys {
     fn put_texts(&mut self, key: &str, texts: impl IntoIterator<Item: ToString>);
 
     /// Sets `key` if there is a `value`.
-    fn set_some(&mut self, key: &str, value: Option<impl ToString>);
+    fn set_if_some(&mut self, key: &str, value: Option<impl ToString>);
 
     /// Sets a `key` whose default is `false`.
-    fn set_flag(&mut self, key: &str, is_on: bool) {
-        self.set_some(key, is_on.then_some(true));
+    fn set_if_true(&mut self, key: &str, is_on: bool) {
+        self.set_if_some(key, is_on.then_some(true));
     }
 }
 
-impl OptionalKeys for Item {
+impl PutIfPresent for Item {
     fn put_nonempty(&mut self, key: &str, item: Item) {
         if !item.is_empty() {
             self.put(key, item);
@@ -30,7 +30,7 @@ impl OptionalKeys for Item {
         self.put_nonempty(key, Item::texts(self.origin(), texts));
     }
 
-    fn set_some(&mut self, key: &str, value: Option<impl ToString>) {
+    fn set_if_some(&mut self, key: &str, value: Option<impl ToString>) {
         if let Some(value) = value {
             self.set(key, value);
         }

@@ -7,7 +7,7 @@ use weir_config::ConfigError;
 
 /// The number of converted routes, by result.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Summary {
+pub struct ConversionSummary {
     /// The number of routes that behave as in Kong.
     pub same: usize,
     /// The number of routes with differences, which the findings describe.
@@ -17,22 +17,22 @@ pub struct Summary {
 }
 
 /// A Kong route, with the key paths of the records that configure it.
-pub(super) struct RouteOutline {
+pub(super) struct RouteSummaryEntry {
     pub(super) key_paths: Vec<String>,
     /// The cause that closes the route, if any.
-    pub(super) closed_reason: Option<String>,
+    pub(super) fail_closed_reason: Option<String>,
 }
 
-impl Summary {
+impl ConversionSummary {
     /// Counts `routes` by result. A route is different if one of `findings` concerns it.
-    pub(super) fn new(routes: &[RouteOutline], findings: &[&ConfigError]) -> Self {
+    pub(super) fn new(routes: &[RouteSummaryEntry], findings: &[&ConfigError]) -> Self {
         let mut summary = Self::default();
         for route in routes {
             let concerns = |finding: &&&ConfigError| {
                 let mut parents = route.key_paths.iter();
-                parents.any(|parent| is_within(&finding.key, parent))
+                parents.any(|parent| is_key_path_within(&finding.key, parent))
             };
-            match &route.closed_reason {
+            match &route.fail_closed_reason {
                 Some(cause) => *summary.closed.entry(cause.clone()).or_default() += 1,
                 None if findings.iter().any(|finding| concerns(&finding)) => summary.different += 1,
                 None => summary.same += 1,
@@ -49,14 +49,14 @@ impl Summary {
 }
 
 /// Whether the key path `key` is `parent` or nested in it. The routes nested in a service do not count as part of it.
-fn is_within(key: &str, parent: &str) -> bool {
+fn is_key_path_within(key: &str, parent: &str) -> bool {
     match key.strip_prefix(parent) {
         Some(rest) => rest.is_empty() || (rest.starts_with('.') && !rest.starts_with(".routes[")),
         None => false,
     }
 }
 
-impl fmt::Display for Summary {
+impl fmt::Display for ConversionSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let closed = self.closed_count();
         let all = self.same + self.different + closed;
@@ -96,9 +96,9 @@ mod tests {
             problem: String::new(),
             remedy: String::new(),
         };
-        let route = |key_paths: &[&str], closed_by: Option<&str>| RouteOutline {
+        let route = |key_paths: &[&str], closed_by: Option<&str>| RouteSummaryEntry {
             key_paths: key_paths.iter().map(ToString::to_string).collect(),
-            closed_reason: closed_by.map(str::to_owned),
+            fail_closed_reason: closed_by.map(str::to_owned),
         };
         let routes = [
             route(&["services[0]", "services[0].routes[0]"], None),
@@ -107,7 +107,7 @@ mod tests {
             route(&["services[10]", "routes[10]"], None),
         ];
         let of_route = [finding("services[0].routes[1].paths"), finding("services[1].url")];
-        let summary = Summary::new(&routes, &of_route.iter().collect::<Vec<_>>());
+        let summary = ConversionSummary::new(&routes, &of_route.iter().collect::<Vec<_>>());
         assert_eq!(
             (summary.same, summary.different, summary.closed_count()),
             (2, 1, 1)
@@ -118,13 +118,13 @@ mod tests {
              resolved)\n  1 closed by `ldap-auth`"
         );
         let of_service = finding("services[0].plugins[0]");
-        assert_eq!(Summary::new(&routes, &[&of_service]).different, 2);
+        assert_eq!(ConversionSummary::new(&routes, &[&of_service]).different, 2);
         assert_eq!(
-            Summary::new(&[], &[]).to_string(),
+            ConversionSummary::new(&[], &[]).to_string(),
             "no routes: every request gets 404"
         );
         assert_eq!(
-            Summary::new(&routes[..1], &[]).to_string(),
+            ConversionSummary::new(&routes[..1], &[]).to_string(),
             "1 route: all equivalent to Kong"
         );
     }

@@ -41,8 +41,8 @@ mod validation;
 
 pub use backend::endpoints_with;
 pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
-pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedNames};
+pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedConfigNames};
 pub use references::references;
-pub use report::{Event, Status, Unenforced};
-pub use resources::{Json, Kind, Manifest, Name, Objects, Resource};
+pub use report::{Event, StatusUpdate, UnenforcedObject};
+pub use resources::{ApiResource, CanonicalJson, Kind, Manifest, Name, Objects};
 pub use translate::{Translation, translate};

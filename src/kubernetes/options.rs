@@ -52,12 +52,12 @@ pub struct Options {
     pub shared_hosts: Vec<String>,
     /// Whether each host outside `shared_hosts` is reserved for the namespace that has its oldest route.
     pub has_exclusive_hosts: bool,
-    /// The [`crate::Translation::nginx_settings`] of the previous translation.
+    /// The [`crate::Translation::nginx_settings_backup`] of the previous translation.
     pub last_nginx_settings: Option<String>,
     /// The address that the listeners bind.
     pub address: IpAddr,
     /// Names that the node's configuration file uses.
-    pub reserved_names: ReservedNames,
+    pub reserved_names: ReservedConfigNames,
     /// Ports that the node's configuration file or another process uses.
     pub reserved_ports: BTreeSet<u16>,
     /// Whether the node has system CA certificates. Without them, routes to backends that need them are closed.
@@ -90,7 +90,7 @@ impl Default for Options {
             has_exclusive_hosts: false,
             last_nginx_settings: None,
             address: Ipv4Addr::UNSPECIFIED.into(),
-            reserved_names: ReservedNames::new(),
+            reserved_names: ReservedConfigNames::new(),
             reserved_ports: BTreeSet::new(),
             has_system_roots: true,
             conflicting_overrides: BTreeSet::new(),
@@ -113,7 +113,7 @@ impl Options {
     }
 
     /// Returns the configuration sections that rule validation depends on.
-    pub(crate) fn sync_config(&self) -> Item {
+    pub(crate) fn config_for_rule_validation(&self) -> Item {
         let sync = section_of(&Origin::Nowhere, &[("mode", &self.mode)]);
         let bounded = section_of(
             &Origin::Nowhere,
@@ -126,12 +126,12 @@ impl Options {
     }
 
     /// Whether Weir manages an object with these `annotations`: the object has no class, or one of Weir's.
-    pub(crate) fn manages(&self, annotations: &BTreeMap<String, String>) -> bool {
+    pub(crate) fn manages_ingress_class(&self, annotations: &BTreeMap<String, String>) -> bool {
         let is_known = |class: &String| class == "weir" || self.take_over.contains(class);
         annotations.get(CLASS_ANNOTATION).is_none_or(is_known)
     }
 
-    /// Returns the labels that identify the Services of [`crate::Translation::services`].
+    /// Returns the labels that identify the Services of [`crate::Translation::gateway_services`].
     #[must_use]
     pub fn service_labels(&self) -> BTreeMap<String, String> {
         [(INSTANCE_LABEL.to_owned(), self.instance.clone())].into()
@@ -158,4 +158,4 @@ impl NginxConfigMap {
 }
 
 /// Names that the node's configuration file uses, by list: `listen`, `upstreams`, `routes` or `rules`.
-pub type ReservedNames = BTreeMap<&'static str, BTreeSet<String>>;
+pub type ReservedConfigNames = BTreeMap<&'static str, BTreeSet<String>>;

@@ -9,7 +9,9 @@ use crate::options::Options;
 use crate::report::Diagnostics;
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, GatewaySpec, Listener};
 use crate::resources::spec::kong::{Consumer, Plugin};
-use crate::resources::{Grants, Kind, Lenient, Name, Objects, Reference, has_name_characters};
+use crate::resources::{
+    Kind, Lenient, Name, ObjectReference, Objects, ReferenceGrants, has_only_name_characters,
+};
 
 /// The maximum length of an object name (RFC 1123 subdomain).
 const NAME_BYTES_MAX: usize = 253;
@@ -17,14 +19,14 @@ const NAME_BYTES_MAX: usize = 253;
 impl Kind {
     /// Whether objects of this kind are loaded only if [`references`] returns them.
     #[must_use]
-    pub fn is_loaded_by_reference(self) -> bool {
+    pub fn is_loaded_only_if_referenced(self) -> bool {
         matches!(self, Self::Secret | Self::ConfigMap)
     }
 
     /// Whether a change to an object of this kind can change the result of [`references`].
     #[must_use]
     pub fn affects_references(self) -> bool {
-        !self.is_loaded_by_reference()
+        !self.is_loaded_only_if_referenced()
             && !matches!(
                 self,
                 Self::EndpointSlice | Self::HttpRoute | Self::GrpcRoute | Self::LimitPolicy
@@ -47,17 +49,17 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
     }
     for policy in objects.parse_each::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes) {
         let authorities = policy.spec.validation.ca_certificate_refs.iter();
-        found.extend(authorities.map(|one| (Kind::ConfigMap, one.target(&policy.name.namespace))));
+        found.extend(authorities.map(|one| (Kind::ConfigMap, one.target_name(&policy.name.namespace))));
     }
     for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
         for plugin in objects.parse_all_top_level::<Plugin>(kind, notes) {
             let patches = plugin.spec.config_patches.iter().map(|patch| &patch.value_from);
             let sources = plugin.spec.config_from.iter().chain(patches);
-            found.extend(sources.map(|source| (Kind::Secret, source.secret(&plugin.name.namespace))));
+            found.extend(sources.map(|source| (Kind::Secret, source.secret_name(&plugin.name.namespace))));
         }
     }
     for consumer in objects.parse_all_top_level::<Consumer>(Kind::KongConsumer, notes) {
-        if options.manages(&consumer.metadata.annotations) {
+        if options.manages_ingress_class(&consumer.metadata.annotations) {
             let secrets = consumer.spec.credentials.iter();
             found.extend(secrets.map(|name| (Kind::Secret, Name::new(&*consumer.name.namespace, name))));
         }
@@ -76,8 +78,8 @@ fn gateway_references(
     options: &Options,
     notes: &mut Vec<String>,
 ) -> BTreeSet<(Kind, Name)> {
-    let grants = Grants::read(objects, notes);
-    let classes = gateways::classes(objects, options, notes);
+    let grants = ReferenceGrants::read(objects, notes);
+    let classes = gateways::managed_gateway_classes(objects, options, notes);
     let sets = listener_sets::sets_by_parent(objects, notes);
     let mut found = BTreeSet::new();
     for gateway in objects.parse_each::<GatewaySpec>(Kind::Gateway, notes) {
@@ -86,8 +88,8 @@ fn gateway_references(
             continue;
         }
         let own = (Kind::Gateway, &*gateway.name.namespace);
-        let mut add = |from: (Kind, &str), kind, references: &[Reference]| {
-            let names = references.iter().map(|one| one.target(from.1));
+        let mut add = |from: (Kind, &str), kind, references: &[ObjectReference]| {
+            let names = references.iter().map(|one| one.target_name(from.1));
             let permitted = names.filter(|name| grants.permits(from, kind, name));
             found.extend(permitted.map(|name| (kind, name)));
         };
@@ -120,5 +122,5 @@ fn gateway_references(
 fn is_valid_name(name: &str) -> bool {
     name.len() <= NAME_BYTES_MAX
         && name.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && has_name_characters(name)
+        && has_only_name_characters(name)
 }

@@ -27,7 +27,7 @@ pub mod secrets;
 
 pub use self::counts::waits::{CompletedWaits, WaitCounts};
 pub use self::counts::{DecisionCounts, DecisionTotals, DenialStats, RuleStats};
-pub use self::decision::{Announcement, AttemptResult, Decider, PendingDecision, WaitBudget};
+pub use self::decision::{AttemptResult, Decider, PendingDecision, PendingGossipFlush, WaitBudget};
 pub use self::monitor::{
     CapacityStats, ClusterState, ExceededLimit, LeaseStats, Monitor, MonitorSources, periods_by_id,
 };
@@ -40,8 +40,8 @@ pub mod admission {
     pub use weir_telemetry::clock::wall_clock;
     pub use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_index, micros};
 
-    pub use crate::counts::waits::{LeaseWaits, WaitLog, WaitOutcome};
-    pub use crate::decision::announce::{ANNOUNCE_WAIT_MAX, FlushFuture, GossipWaker};
+    pub use crate::counts::waits::{LeaseWaits, WaitMetricsRecorder, WaitOutcome};
+    pub use crate::decision::announce::{FlushFuture, GOSSIP_FLUSH_WAIT_MAX, GossipWaker};
     pub use crate::decision::pause::resync_after_pause as get_in_touch;
     pub use crate::decision::slots::Slots;
     pub use crate::decision::wait::AdmissionDriver;

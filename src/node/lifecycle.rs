@@ -28,7 +28,7 @@ pub struct Startup {
     replica: ReplicaId,
     limiter: Arc<Limiter>,
     gossip_waker: GossipWaker,
-    signals: Signals,
+    gossip_signals: Signals,
 }
 
 /// A member of a cluster.
@@ -47,7 +47,7 @@ impl Startup {
     #[must_use]
     pub fn new(config: &Config, rules: Vec<Rule>) -> Self {
         let (limits, sync) = (&config.limits, &config.sync);
-        let table_size = config.table_size(memory_budget(config));
+        let table_size = config.table_size(memory_budget_bytes(config));
         let limiter = Limiter::new(rules, sync.mode, sync.significance, table_size);
         let traits = config.rule_properties();
         if !traits.is_empty() {
@@ -68,7 +68,7 @@ impl Startup {
             },
             limiter: Arc::new(limiter),
             gossip_waker: Arc::new(move || -> FlushFuture { Box::pin(flusher.request()) }),
-            signals,
+            gossip_signals: signals,
         }
     }
 
@@ -86,8 +86,8 @@ impl Startup {
 
     /// Returns a flag that becomes true once the node has the counts of a peer, or has waited long enough for one.
     #[must_use]
-    pub fn ready(&self) -> watch::Receiver<bool> {
-        self.signals.ready.subscribe()
+    pub fn watch_readiness(&self) -> watch::Receiver<bool> {
+        self.gossip_signals.ready.subscribe()
     }
 
     /// Starts gossip and the monitor, without waiting for a peer. Sets `cluster.advertise` in `config` if it is unset.
@@ -125,14 +125,14 @@ impl Startup {
         start_gossip: impl FnOnce(ReplicaId, Arc<Limiter>, Signals) -> Result<ClusterHandle, ClusterError>,
     ) -> Result<Node, ClusterError> {
         let (replica, limiter) = (self.replica, self.limiter);
-        let cluster = start_gossip(replica.clone(), Arc::clone(&limiter), self.signals)?;
+        let cluster = start_gossip(replica.clone(), Arc::clone(&limiter), self.gossip_signals)?;
         let cluster = Arc::new(cluster);
         let (this, handle) = (replica.clone(), Arc::clone(&cluster));
         let monitor = Monitor::new(config, this, Arc::clone(&limiter), handle, sources);
-        if let Some(fitting) = config.smaller_table_size(memory_budget(config)) {
+        if let Some(fitting) = config.recommended_size_if_oversized(memory_budget_bytes(config)) {
             let max_keys = config.limits.max_keys;
             let problem = Problem::TableExceedsMemory { max_keys, fitting };
-            monitor.problem_set().set(problem, true);
+            monitor.problem_set().set_active(problem, true);
         }
         let monitor = Arc::new(monitor);
         let mut monitoring = JoinSet::new();
@@ -187,12 +187,13 @@ impl Node {
     pub async fn leave(&self) -> Result<LeaveOutcome, ClusterError> {
         if self.cluster.members().iter().any(Member::is_staying_peer) {
             let limiter = Arc::clone(&self.limiter);
-            let _ = spawn_blocking(move || limiter.clients().hand_off_names(wall_clock())).await;
+            let _ =
+                spawn_blocking(move || limiter.clients().replicate_heavy_client_names(wall_clock())).await;
         }
         self.cluster.leave(LEAVE_TIMEOUT).await
     }
 }
 
-fn memory_budget(config: &Config) -> u64 {
+fn memory_budget_bytes(config: &Config) -> u64 {
     config.proxy.memory_bytes_max.unwrap_or_else(default_budget_bytes)
 }

@@ -70,7 +70,7 @@ pub fn incarnation(replica: &ReplicaId) -> Incarnation {
 
 /// Describes all `members` except `this`, live ones first.
 #[must_use]
-pub fn views(this: &ReplicaId, members: &[Member], status: &ClusterStatus) -> Vec<NodeView> {
+pub fn peer_views(this: &ReplicaId, members: &[Member], status: &ClusterStatus) -> Vec<NodeView> {
     let local = members.iter().find(|member| member.replica == *this);
     let local_digest = local.map(|local| local.attributes.config_digest.as_str());
     let links: HashMap<_, _> = status.peers.iter().map(|peer| (&peer.replica, peer)).collect();
@@ -92,7 +92,7 @@ pub fn departed(members: &[Member]) -> Vec<Incarnation> {
 
 /// Returns the `peers` of `this` in the order of their IDs, without dead ones that have `departed` or restarted.
 #[must_use]
-pub fn current(this: &Incarnation, peers: &[NodeView], departed: &[Incarnation]) -> Vec<NodeView> {
+pub fn current_peers(this: &Incarnation, peers: &[NodeView], departed: &[Incarnation]) -> Vec<NodeView> {
     let departed: HashSet<_> = departed.iter().collect();
     let mut newest = HashMap::from([(this.0.as_str(), this.1)]);
     for peer in peers {

@@ -72,10 +72,10 @@ impl ClientLookup<'_> {
             window: window.period.window_at(self.now),
             key,
         });
-        rows.any(|row| self.limiter.counters().find(&row).is_some()) || self.uses_extra_limit(rule, key)
+        rows.any(|row| self.limiter.counters().find(&row).is_some()) || self.has_non_window_usage(rule, key)
     }
 
-    fn uses_extra_limit(&self, rule: &Rule, key: KeyHash) -> bool {
+    fn has_non_window_usage(&self, rule: &Rule, key: KeyHash) -> bool {
         if rule.has_only_windows() {
             return false;
         }
@@ -118,7 +118,8 @@ impl ClientLookup<'_> {
             (CountBy::Route, Some(name)) => Identity::Route(name),
             (CountBy::Upstream, Some(name)) => Identity::Upstream(name),
             _ => {
-                let identity = identity(rule, name.map(str::as_bytes), self.config.limits.ip_prefixes);
+                let identity =
+                    identity_from_key(rule, name.map(str::as_bytes), self.config.limits.ip_prefixes);
                 identity.map_err(|_| ClientLookupError::NotNamed {
                     rule: rule.name.clone(),
                     by: rule.count_by.to_string(),
@@ -132,7 +133,7 @@ impl ClientLookup<'_> {
 }
 
 /// Converts `key` into the identity that `rule` counts, which is the same as for a proxied request.
-pub(super) fn identity<'k>(
+pub(super) fn identity_from_key<'k>(
     rule: &Rule,
     key: Option<&'k [u8]>,
     prefixes: IpPrefixes,
@@ -170,5 +171,5 @@ pub fn parse_identity<'k>(
     key: Option<&'k [u8]>,
     prefixes: IpPrefixes,
 ) -> Result<Identity<'k>, String> {
-    client_lookup::identity(rule, key, prefixes).map_err(|error| error.to_string())
+    client_lookup::identity_from_key(rule, key, prefixes).map_err(|error| error.to_string())
 }

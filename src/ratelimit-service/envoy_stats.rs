@@ -10,12 +10,12 @@ use std::time::Duration;
 use weir_core::UnixMillis;
 use weir_telemetry::clock::wall_clock;
 
-use crate::descriptors::tree::{Descriptor, Entry, Tree};
+use crate::descriptors::tree::{Descriptor, DescriptorTree, Entry};
 
 /// The maximum number of keys that contain values from requests. Further values are counted under the configured key.
-const REQUEST_KEYS_MAX: usize = 32_768;
+const REQUEST_DERIVED_KEYS_MAX: usize = 32_768;
 /// The maximum number of keys of any kind.
-const KEYS_MAX: usize = 4 * REQUEST_KEYS_MAX;
+const STAT_KEYS_MAX: usize = 4 * REQUEST_DERIVED_KEYS_MAX;
 /// The idle time after which a key from a request can be evicted from a full table. It far exceeds scrape and flush intervals.
 const KEY_IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The minimum time between two sweeps for idle keys. A sweep blocks calls.
@@ -72,7 +72,7 @@ const SERVICE_STAT_NAMES: [&str; 5] = [
 #[derive(Default)]
 pub(crate) struct LimitStats {
     counts: [AtomicU64; LIMIT_STAT_NAMES.len()],
-    used_at: AtomicU64,
+    last_used_at: AtomicU64,
 }
 
 #[derive(Default)]
@@ -86,17 +86,17 @@ struct LimitStatsTable {
 /// The statistics of envoyproxy/ratelimit: counters per limit, service counters and response times.
 pub(crate) struct EnvoyStats {
     near_limit_ratio: f32,
-    limits: RwLock<LimitStatsTable>,
+    limit_stats: RwLock<LimitStatsTable>,
     service_counts: [AtomicU64; SERVICE_STAT_NAMES.len()],
     response_histogram: [AtomicU64; RESPONSE_MILLIS_MAX + 1],
-    response_sum_micros: AtomicU64,
+    response_time_sum_micros: AtomicU64,
 }
 
 /// The hits of one descriptor, and the counter's value after they were added.
 #[derive(Clone, Copy)]
 pub(crate) struct HitSample {
     pub(crate) hits: u64,
-    pub(crate) count_after: u64,
+    pub(crate) count_after_hits: u64,
     pub(crate) limit: u64,
     pub(crate) is_over_limit: bool,
     pub(crate) shadow_mode: bool,
@@ -106,21 +106,23 @@ impl EnvoyStats {
     pub(super) fn new(near_limit_ratio: f32) -> Self {
         Self {
             near_limit_ratio,
-            limits: RwLock::default(),
+            limit_stats: RwLock::default(),
             service_counts: Default::default(),
             response_histogram: std::array::from_fn(|_| AtomicU64::new(0)),
-            response_sum_micros: AtomicU64::new(0),
+            response_time_sum_micros: AtomicU64::new(0),
         }
     }
 
     /// Removes the counters of the descriptors that `tree` no longer has.
-    pub(super) fn configure(&self, tree: &Tree) {
-        let keys = tree.policies().map(|(node, _)| configured_key(&tree.path(node)));
-        self.set_configured(keys.collect());
+    pub(super) fn retain_configured_stats(&self, tree: &DescriptorTree) {
+        let keys = tree
+            .policies()
+            .map(|(node, _)| configured_stat_key(&tree.path_from_root(node)));
+        self.set_configured_keys(keys.collect());
     }
 
-    fn set_configured(&self, keys: HashSet<String>) {
-        let limits = &mut *self.limits.write().unwrap_or_else(PoisonError::into_inner);
+    fn set_configured_keys(&self, keys: HashSet<String>) {
+        let limits = &mut *self.limit_stats.write().unwrap_or_else(PoisonError::into_inner);
         for removed in limits.configured_keys.difference(&keys) {
             limits.by_key.remove(removed.as_str());
         }
@@ -131,16 +133,16 @@ impl EnvoyStats {
         self.service_counts[stat as usize].fetch_add(1, Relaxed);
     }
 
-    pub(super) fn record_response(&self, time: Duration) {
+    pub(super) fn record_response_time(&self, time: Duration) {
         self.increment(ServiceStat::TotalRequests);
         let millis = usize::try_from(time.as_millis()).unwrap_or(usize::MAX);
         self.response_histogram[millis.min(RESPONSE_MILLIS_MAX)].fetch_add(1, Relaxed);
-        self.response_sum_micros
+        self.response_time_sum_micros
             .fetch_add(weir_telemetry::metrics::micros(time), Relaxed);
     }
 
     /// Returns the counters of a limit that matched `entries`. `path` starts with the domain.
-    pub(crate) fn for_limit(
+    pub(crate) fn stats_for_limit(
         &self,
         path: &[&Descriptor],
         entries: &[Entry],
@@ -161,38 +163,38 @@ impl EnvoyStats {
             });
             key(&domain.key, parts)
         });
-        self.lookup(detailed.as_deref(), wall_clock(), || configured_key(path))
+        self.resolve_limit_stats(detailed.as_deref(), wall_clock(), || configured_stat_key(path))
     }
 
     /// Returns the counters of a descriptor whose limit came with the request.
-    pub(crate) fn for_override(&self, domain: &str, entries: &[Entry]) -> Arc<LimitStats> {
+    pub(crate) fn stats_for_limit_override(&self, domain: &str, entries: &[Entry]) -> Arc<LimitStats> {
         let parts = entries.iter();
         let parts = parts.map(|(key, value)| (&**key, Some(&**value).filter(|value| !value.is_empty())));
-        self.lookup(Some(&key(domain, parts)), wall_clock(), || {
+        self.resolve_limit_stats(Some(&key(domain, parts)), wall_clock(), || {
             key(domain, entries.iter().map(|(key, _)| (&**key, None)))
         })
     }
 
-    pub(crate) fn for_unknown_domain(&self, domain: &str) -> Arc<LimitStats> {
+    pub(crate) fn stats_for_unknown_domain(&self, domain: &str) -> Arc<LimitStats> {
         let key = key(domain, std::iter::empty());
-        self.lookup(Some(&key), wall_clock(), || "other".to_owned())
+        self.resolve_limit_stats(Some(&key), wall_clock(), || "other".to_owned())
     }
 
-    fn lookup(
+    fn resolve_limit_stats(
         &self,
         request_key: Option<&str>,
         now: UnixMillis,
         configured: impl FnOnce() -> String,
     ) -> Arc<LimitStats> {
-        let stats = request_key.and_then(|key| self.find_or_add(key, REQUEST_KEYS_MAX, now));
-        let stats = stats.or_else(|| self.find_or_add(&configured(), KEYS_MAX, now));
+        let stats = request_key.and_then(|key| self.find_or_add(key, REQUEST_DERIVED_KEYS_MAX, now));
+        let stats = stats.or_else(|| self.find_or_add(&configured(), STAT_KEYS_MAX, now));
         let stats = stats.unwrap_or_default();
-        stats.used_at.store(now.0, Relaxed);
+        stats.last_used_at.store(now.0, Relaxed);
         stats
     }
 
     fn find_or_add(&self, key: &str, keys_max: usize, now: UnixMillis) -> Option<Arc<LimitStats>> {
-        let limits = self.limits.read().unwrap_or_else(PoisonError::into_inner);
+        let limits = self.limit_stats.read().unwrap_or_else(PoisonError::into_inner);
         if let found @ Some(_) = limits.by_key.get(key) {
             return found.cloned();
         }
@@ -200,7 +202,7 @@ impl EnvoyStats {
             return None;
         }
         drop(limits);
-        let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
+        let mut limits = self.limit_stats.write().unwrap_or_else(PoisonError::into_inner);
         if limits.by_key.len() >= keys_max && limits.is_sweep_due(now) {
             limits.evict_idle(now);
         }
@@ -209,13 +211,13 @@ impl EnvoyStats {
 
     /// Splits the hits into within, near and over the limit, as envoyproxy/ratelimit does (`GetResponseDescriptorStatus` in
     /// src/limiter/base_limiter.go).
-    pub(crate) fn record(&self, stats: &LimitStats, hit: HitSample) {
+    pub(crate) fn record_hits(&self, stats: &LimitStats, hit: HitSample) {
         let HitSample { hits, limit, .. } = hit;
         // A denial can come from a peer's count that has not been replicated yet.
         let after = if hit.is_over_limit {
-            hit.count_after.max(limit + 1)
+            hit.count_after_hits.max(limit + 1)
         } else {
-            hit.count_after.min(limit)
+            hit.count_after_hits.min(limit)
         };
         let before = after.saturating_sub(hits);
         let near = (limit as f32 * self.near_limit_ratio) as u64;
@@ -234,13 +236,13 @@ impl EnvoyStats {
     /// Returns the counters above zero, sorted by name.
     pub(super) fn counters(&self) -> Vec<(String, u64)> {
         // Copied first, so that a call that adds a key does not wait for the formatting.
-        let table = self.limits.read().unwrap_or_else(PoisonError::into_inner);
+        let table = self.limit_stats.read().unwrap_or_else(PoisonError::into_inner);
         let limits = table.by_key.clone();
         drop(table);
         let service = nonzero_counts(&SERVICE_STAT_NAMES, &self.service_counts);
         let mut counters: Vec<_> = service.map(|(name, count)| (name.to_owned(), count)).collect();
         for (key, stats) in limits {
-            let key = sanitize(&key);
+            let key = sanitize_stat_key(&key);
             let named = |(name, count)| (format!("ratelimit.service.rate_limit.{key}.{name}"), count);
             counters.extend(nonzero_counts(&LIMIT_STAT_NAMES, &stats.counts).map(named));
         }
@@ -258,7 +260,7 @@ impl EnvoyStats {
     pub(super) fn response_times(&self) -> (Vec<u64>, Duration) {
         let counts = self.response_histogram.iter().map(|count| count.load(Relaxed));
         let counts = counts.collect();
-        let sum = Duration::from_micros(self.response_sum_micros.load(Relaxed));
+        let sum = Duration::from_micros(self.response_time_sum_micros.load(Relaxed));
         (counts, sum)
     }
 }
@@ -270,7 +272,7 @@ impl LimitStatsTable {
 
     fn evict_idle(&mut self, now: UnixMillis) {
         self.swept_at = now;
-        let is_recent = |stats: &LimitStats| stats.used_at.load(Relaxed) > now.minus(KEY_IDLE_TIMEOUT).0;
+        let is_recent = |stats: &LimitStats| stats.last_used_at.load(Relaxed) > now.minus(KEY_IDLE_TIMEOUT).0;
         self.by_key
             .retain(|key, stats| is_recent(stats) || self.configured_keys.contains(&**key));
     }
@@ -293,7 +295,7 @@ fn nonzero_counts<'a>(
 }
 
 /// Returns the key of a descriptor as it is configured. `path` starts with the domain.
-fn configured_key(path: &[&Descriptor]) -> String {
+fn configured_stat_key(path: &[&Descriptor]) -> String {
     let levels = path.iter().skip(1);
     let levels = levels.map(|level| (&*level.key, level.value.as_deref()));
     key(path.first().map_or("", |domain| &domain.key), levels)
@@ -314,7 +316,7 @@ pub(super) fn key<'a>(domain: &str, parts: impl Iterator<Item = (&'a str, Option
 }
 
 /// Replaces statsd's separators, and the dots in IPv4 addresses (`SanitizeStatName` in src/utils/utilities.go).
-fn sanitize(key: &str) -> String {
+fn sanitize_stat_key(key: &str) -> String {
     let mut text = key.replace(|c: char| matches!(c, ':' | '|') || c.is_control(), "_");
     let mut start = 0;
     while start < text.len() {
@@ -344,13 +346,13 @@ mod tests {
     fn after_a_year_of_new_values_and_descriptors_new_keys_are_counted_and_no_current_one_was_reset() {
         let stats = EnvoyStats::new(0.8);
         let hit = |value: Option<&str>, configured: &str, now| {
-            let found = stats.lookup(value, now, || configured.to_owned());
+            let found = stats.resolve_limit_stats(value, now, || configured.to_owned());
             found.counts[LimitStat::TotalHits as usize].fetch_add(1, Relaxed) + 1
         };
         let day_of = |day: u64| UnixMillis(day * 86_400_000);
         for day in 1..=365 {
             let (now, descriptor) = (day_of(day), format!("d.day{day}"));
-            stats.set_configured([descriptor.as_str(), "d.user", "d.rare"].map(String::from).into());
+            stats.set_configured_keys([descriptor.as_str(), "d.user", "d.rare"].map(String::from).into());
             assert_eq!(hit(None, &descriptor, now), 1);
             assert_eq!(hit(Some("d.user_regular"), "d.user", now), day);
             for user in 0..300 {
@@ -361,9 +363,11 @@ mod tests {
             }
         }
         assert_eq!(hit(None, "d.rare", day_of(365)), 2);
-        let keys = &stats.limits.read().unwrap().by_key;
+        let keys = &stats.limit_stats.read().unwrap().by_key;
         assert!(
-            keys.len() <= REQUEST_KEYS_MAX && !keys.contains_key("d.user") && !keys.contains_key("d.day364")
+            keys.len() <= REQUEST_DERIVED_KEYS_MAX
+                && !keys.contains_key("d.user")
+                && !keys.contains_key("d.day364")
         );
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use weir_core::UnixMillis;
 use weir_core::decide::Rules;
 use weir_node::DecisionCounts;
-use weir_node::admission::{LATENCY_BUCKETS, LeaseWaits, WaitLog, WaitOutcome};
+use weir_node::admission::{LATENCY_BUCKETS, LeaseWaits, WaitMetricsRecorder, WaitOutcome};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, counter, histogram};
 use weir_telemetry::problem::{Problem, Problems};
@@ -79,11 +79,11 @@ impl CallOutcome {
 pub struct RatelimitMetrics {
     requests: [[AtomicU64; CallOutcome::ALL.len()]; Api::ALL.len()],
     shadow_denied: AtomicU64,
-    connections: AtomicU64,
+    open_connection_count: AtomicU64,
     decisions: Arc<DecisionCounts>,
     serves_envoy: AtomicBool,
-    incomplete: ProblemCounter,
-    without_key: ProblemCounter,
+    incomplete_checks: ProblemCounter,
+    checks_without_key: ProblemCounter,
     problems: Arc<Problems>,
 }
 
@@ -92,15 +92,15 @@ pub struct RatelimitMetrics {
 struct ProblemCounter {
     total: AtomicU64,
     /// The Unix time in seconds at which the problem was last raised.
-    raised_at: AtomicU64,
+    last_raised_unix_seconds: AtomicU64,
 }
 
 impl ProblemCounter {
     /// Counts an occurrence, and raises `problem` at most once per second, because raising takes a lock.
-    fn add(&self, problems: &Problems, problem: impl FnOnce() -> Problem) {
+    fn count_and_raise(&self, problems: &Problems, problem: impl FnOnce() -> Problem) {
         self.total.fetch_add(1, Relaxed);
         let now = wall_clock().0 / 1000;
-        if self.raised_at.swap(now, Relaxed) != now {
+        if self.last_raised_unix_seconds.swap(now, Relaxed) != now {
             problems.raise_event(problem());
         }
     }
@@ -156,13 +156,13 @@ impl RatelimitMetrics {
             "ratelimit_checks_incomplete",
             &[],
             "Settings, such as a denylist or a plan, that the rate limit service could not apply because a call lacked a fact",
-            |it, to| to.one(it.incomplete.total.load(Relaxed)),
+            |it, to| to.one(it.incomplete_checks.total.load(Relaxed)),
         ),
         counter(
             "ratelimit_checks_without_key",
             &[],
             "Calls of `/v1/check` that shared one counter because they had neither a key nor an address",
-            |it, to| to.one(it.without_key.total.load(Relaxed)),
+            |it, to| to.one(it.checks_without_key.total.load(Relaxed)),
         ),
     ];
 
@@ -176,7 +176,7 @@ impl RatelimitMetrics {
     /// Returns the maximum time that Envoy's calls wait for a lease; `None` if no limit applies to them.
     #[doc(hidden)]
     #[must_use]
-    pub fn envoy_lease_wait(&self) -> Option<Duration> {
+    pub fn envoy_lease_wait_max(&self) -> Option<Duration> {
         self.serves_envoy.load(Relaxed).then_some(super::LEASE_WAIT_MAX)
     }
 
@@ -202,7 +202,7 @@ impl RatelimitMetrics {
         RatelimitSnapshot {
             requests: self.requests.each_ref().map(|counts| counts.each_ref().map(read)),
             shadow_denied: read(&self.shadow_denied),
-            connections: read(&self.connections),
+            connections: read(&self.open_connection_count),
             denied_short: totals.denied_no_tokens,
             denied_without_share: totals.denied_without_share,
             waits_started: waits.started(),
@@ -222,16 +222,17 @@ impl RatelimitMetrics {
     }
 
     /// Reports a `setting` that a check could not apply.
-    pub(super) fn incomplete(&self, setting: impl FnOnce() -> String) {
-        self.incomplete
-            .add(&self.problems, || Problem::CheckIncomplete { why: setting() });
+    pub(super) fn incomplete_checks(&self, setting: impl FnOnce() -> String) {
+        self.incomplete_checks
+            .count_and_raise(&self.problems, || Problem::CheckIncomplete { why: setting() });
     }
 
     /// Reports a check of `rule` that used a shared counter because it had neither a key nor an address.
-    pub(super) fn without_key(&self, rule: &str) {
-        self.without_key.add(&self.problems, || Problem::CheckWithoutKey {
-            rule: rule.to_owned(),
-        });
+    pub(super) fn checks_without_key(&self, rule: &str) {
+        self.checks_without_key
+            .count_and_raise(&self.problems, || Problem::CheckWithoutKey {
+                rule: rule.to_owned(),
+            });
     }
 
     pub(super) fn shadow_denied(&self) {
@@ -239,13 +240,13 @@ impl RatelimitMetrics {
     }
 
     /// Counts a connection as open until the result is dropped.
-    pub(crate) fn connection(&self) -> OpenConnection<'_> {
-        self.connections.fetch_add(1, Relaxed);
-        OpenConnection(&self.connections)
+    pub(crate) fn track_connection(&self) -> OpenConnectionGuard<'_> {
+        self.open_connection_count.fetch_add(1, Relaxed);
+        OpenConnectionGuard(&self.open_connection_count)
     }
 }
 
-impl WaitLog for RatelimitMetrics {
+impl WaitMetricsRecorder for RatelimitMetrics {
     fn began(&self) {
         self.decisions.waits().began();
     }
@@ -264,9 +265,9 @@ impl WaitLog for RatelimitMetrics {
 }
 
 /// A guard that counts a connection as open until it is dropped.
-pub(crate) struct OpenConnection<'m>(&'m AtomicU64);
+pub(crate) struct OpenConnectionGuard<'m>(&'m AtomicU64);
 
-impl Drop for OpenConnection<'_> {
+impl Drop for OpenConnectionGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Relaxed);
     }

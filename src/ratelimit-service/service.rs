@@ -39,14 +39,13 @@ impl RatelimitService {
             return Ok(None);
         };
         let threads = config.proxy.workers.max(1);
-        let (address, sockets) = weir_io::sockets::bind(address, threads)?;
+        let (address, sockets) = weir_io::sockets::bind_per_thread(address, threads)?;
         let evaluator = Arc::new(Evaluator::new(limiter, on_due, config, None));
         let token = config.ratelimit.token.as_deref();
         let router = Arc::new(Router::new(Arc::clone(&evaluator), token, address, is_ready));
-        let mut server = Server::new(
-            &router,
-            |router, request| async move { router.handle(request).await },
-        );
+        let mut server = Server::new(&router, |router, request| async move {
+            router.handle_request(request).await
+        });
         server.metrics = Some(Arc::clone(&evaluator.metrics));
         let (stop, stopped) = watch::channel(false);
         let threads = server.spawn("ratelimit", sockets.into_iter().map(Socket::Tcp), &stopped)?;
@@ -72,11 +71,11 @@ impl RatelimitService {
 
     /// Activates `config` for new requests. Its rules must already be loaded in the limiter.
     pub fn reload(&self, config: &Config) {
-        self.reloader()(config);
+        self.reload_callback()(config);
     }
 
     /// Returns a closure that does the same as [`RatelimitService::reload`], for use on another thread.
-    pub fn reloader(&self) -> impl Fn(&Config) + Send + 'static {
+    pub fn reload_callback(&self) -> impl Fn(&Config) + Send + 'static {
         let evaluator = Arc::clone(&self.evaluator);
         move |config| evaluator.reload(config)
     }

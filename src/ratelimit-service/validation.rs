@@ -6,10 +6,10 @@ use weir_core::Hits;
 /// The maximum number of descriptors in one call. Envoy Gateway sends one for each rule: up to 256 per policy.
 pub(super) const DESCRIPTORS_MAX: usize = 4096;
 /// The maximum number of entries in one descriptor. Envoy Gateway sends one for each condition of a rule: up to about 1,160.
-pub(super) const ENTRIES_MAX: usize = 4096;
+pub(super) const DESCRIPTOR_ENTRIES_MAX: usize = 4096;
 
 /// The maximum length of the name of a request-supplied limit, the same as for a domain.
-pub(super) const NAME_BYTES_MAX: usize = 256;
+pub(super) const LIMIT_NAME_BYTES_MAX: usize = 256;
 
 /// One descriptor of a `/v1/check` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,8 +29,8 @@ pub(super) enum RequestError {
     NoDescriptors,
     #[error("too many descriptors: got {0}, the maximum is {DESCRIPTORS_MAX}")]
     TooManyDescriptors(usize),
-    #[error("a descriptor must have 1 to {ENTRIES_MAX} entries, got {0}")]
-    EntryCount(usize),
+    #[error("a descriptor must have 1 to {DESCRIPTOR_ENTRIES_MAX} entries, got {0}")]
+    InvalidEntryCount(usize),
     #[error("descriptor entry has an empty key")]
     EmptyKey,
     #[error("too many hits: got {0}, the maximum per request is {max}", max = Hits::MAX)]
@@ -43,14 +43,16 @@ pub(super) enum RequestError {
     KeyMissing { rule: String, by: String },
     #[error("rule `{0}` counts by ip, but the key is not a valid IP address")]
     KeyNotIp(String),
-    #[error("`limit` requires a `name` of 1 to {NAME_BYTES_MAX} bytes and one UTF-8 `key`")]
+    #[error("`limit` requires a `name` of 1 to {LIMIT_NAME_BYTES_MAX} bytes and one UTF-8 `key`")]
     InvalidNameOrKey,
     #[error(
         "invalid `limit`: use HITS/PERIOD, such as `100/minute`, with 1 to 4294967294 hits and one of the periods {0}"
     )]
     InvalidLimit(String),
-    #[error("{NAMES_MAX} other limit names are in use: use a fixed `name`, and put the client in `key`")]
-    TooManyNames,
+    #[error(
+        "{LIMIT_NAMES_MAX} other limit names are in use: use a fixed `name`, and put the client in `key`"
+    )]
+    TooManyLimitNames,
     #[error("`ip` is not a valid IP address")]
     InvalidIp,
     #[error("rule `{0}` counts by path, but the key is not a valid path")]
@@ -88,8 +90,8 @@ pub(super) fn validate_descriptors(
 ) -> Result<(), RequestError> {
     validate_call(domain, descriptors.len())?;
     for CheckDescriptor { entries, .. } in descriptors {
-        if !(1..=ENTRIES_MAX).contains(&entries.len()) {
-            return Err(RequestError::EntryCount(entries.len()));
+        if !(1..=DESCRIPTOR_ENTRIES_MAX).contains(&entries.len()) {
+            return Err(RequestError::InvalidEntryCount(entries.len()));
         }
         if entries.iter().any(|(key, _)| key.is_empty()) {
             return Err(RequestError::EmptyKey);
@@ -99,4 +101,4 @@ pub(super) fn validate_descriptors(
 }
 
 /// The maximum number of request-supplied limit names in use on a node.
-pub(crate) const NAMES_MAX: usize = 1024;
+pub(crate) const LIMIT_NAMES_MAX: usize = 1024;

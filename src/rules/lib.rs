@@ -18,18 +18,19 @@ pub mod text;
 mod time;
 
 pub use cluster::{
-    FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Generation, LinkHealth, LinkState,
-    NoSharePolicy, NodeId, NodeIdError, OverflowPolicy, PEER_WAIT_MAX, ReplicaId, SendThresholds, SyncMode,
-    WINDOW_MILLIS_MAX, token_wait,
+    FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Generation, GossipSendThresholds,
+    LinkHealth, LinkState, NoSharePolicy, NodeId, NodeIdError, OverflowPolicy, PEER_WAIT_MAX, ReplicaId,
+    SyncMode, WINDOW_MILLIS_MAX, token_wait_timeout,
 };
 pub use key::{
     CompanionKind, FormEncoded, Identity, IdentityHasher, IpPrefixes, KeyHash, NAME_BYTES_MAX, RowKey,
-    RuleId, table_salt, without_parameter,
+    RuleId, counter_table_salt, without_parameter,
 };
 pub use rule::{
-    Algorithm, CompositeKey, CountBy, DenialResponse, FailPolicy, HeaderSettings, HeaderStyle, Hits, KeyPart,
-    Limit, LimitKind, LlmTokens, MissingPolicy, Money, Price, PropertiesByRule, RequestHits, Rule, RuleError,
-    RuleIds, RuleOptions, RuleProperties, RuleScope, RuleSet, Selector, StatusRange, TokenCost, WindowLimit,
-    Windows, has_service_key, is_model_match, parent_rule_name,
+    Algorithm, CompositeKey, CountBy, DenialResponse, ExclusiveRuleSetName, HeaderSettings, HeaderStyle,
+    Hits, KeyPart, Limit, LimitKind, LlmTokens, MicroDollars, MissingKeyPolicy, Price, PropertiesByRule,
+    RequestCostSources, Rule, RuleError, RuleIdHasher, RuleOptions, RuleProperties, RuleScope, Selector,
+    StatusRange, SyncFailurePolicy, TokenCost, WindowLimit, WindowLimits, has_non_client_key, is_model_match,
+    parent_rule_name,
 };
 pub use time::{Now, Period, UnixMillis, Window};

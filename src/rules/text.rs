@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     /// Generates text with many unsafe characters.
-    fn texts() -> impl Strategy<Value = String> {
+    fn arbitrary_text() -> impl Strategy<Value = String> {
         let hostile = prop::sample::select(
             "\n\r\t\u{1b}\u{7f}\u{85}\u{9b}\u{2028}\u{2029}\u{202e}\u{2066}\"\\a "
                 .chars()
@@ -79,7 +79,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_is_written_stays_text(text in texts()) {
+        fn whatever_is_written_stays_text(text in arbitrary_text()) {
             prop_assert!(sanitize(&text).chars().all(is_safe_char));
             prop_assert_eq!(sanitize_lines(&text).lines().count(), text.lines().count());
             let json = serde_json::to_string(&text).unwrap();

@@ -11,32 +11,32 @@ use std::time::Duration;
 
 use weir_core::decide::Decision;
 
-struct Digest {
-    thread: String,
-    sum: Cell<u32>,
+struct EventChecksum {
+    thread_name: String,
+    checksum: Cell<u32>,
 }
 
 thread_local! {
-    static DIGEST: Digest = Digest {
-        thread: std::thread::current().name().unwrap_or("worker").to_owned(),
-        sum: Cell::new(0),
+    static DIGEST: EventChecksum = EventChecksum {
+        thread_name: std::thread::current().name().unwrap_or("worker").to_owned(),
+        checksum: Cell::new(0),
     };
 }
 
-pub(crate) fn record(event: impl Hash) {
+pub(crate) fn record_event(event: impl Hash) {
     let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(event) as u32;
-    DIGEST.with(|digest| digest.sum.set(digest.sum.get().wrapping_add(hash)));
+    DIGEST.with(|digest| digest.checksum.set(digest.checksum.get().wrapping_add(hash)));
 }
 
 pub(crate) fn record_decision(now: Duration, node: usize, decision: &Decision) {
-    record((
+    record_event((
         now,
         node,
         std::mem::discriminant(&decision.outcome),
         decision.due.is_due(),
     ));
     for state in &decision.windows {
-        record((
+        record_event((
             now,
             state.rule,
             state.window,
@@ -47,11 +47,11 @@ pub(crate) fn record_decision(now: Duration, node: usize, decision: &Decision) {
     }
 }
 
-impl Drop for Digest {
+impl Drop for EventChecksum {
     fn drop(&mut self) {
         if let Some(path) = std::env::var_os("WEIR_DIGESTS") {
             let mut file = File::options().create(true).append(true).open(path).unwrap();
-            let line = format!("{} {}\n", self.thread, self.sum.get());
+            let line = format!("{} {}\n", self.thread_name, self.checksum.get());
             file.write_all(line.as_bytes()).unwrap();
         }
     }

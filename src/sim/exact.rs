@@ -15,9 +15,9 @@ pub enum ExactLimiter {
     /// A token bucket. Times are in nanoseconds multiplied by `rate`, so that the cost of a token is an integer.
     Bucket {
         /// Tokens per period.
-        rate: u128,
+        tokens_per_period: u128,
         /// The time to refill one token.
-        token_time: u128,
+        refill_time_per_token: u128,
         /// The size of the bucket, in tokens.
         burst: u128,
         /// When the bucket will be full.
@@ -30,7 +30,7 @@ pub enum ExactLimiter {
         /// The duration of each request.
         upstream_delay: Duration,
         /// The end times of the requests in flight, in order.
-        ends: VecDeque<Duration>,
+        in_flight_end_times: VecDeque<Duration>,
     },
 }
 
@@ -39,15 +39,15 @@ impl ExactLimiter {
     pub fn new(limit: WindowLimit, upstream_delay: Duration) -> Option<Self> {
         match limit.kind() {
             LimitKind::Bucket { burst } => Some(Self::Bucket {
-                rate: limit.limit.hits().into(),
-                token_time: limit.period.nominal().as_nanos(),
+                tokens_per_period: limit.limit.hits().into(),
+                refill_time_per_token: limit.period.nominal().as_nanos(),
                 burst: burst.into(),
                 full_at: 0,
             }),
             LimitKind::Concurrency => Some(Self::Concurrency {
                 limit: limit.limit.hits(),
                 upstream_delay,
-                ends: VecDeque::new(),
+                in_flight_end_times: VecDeque::new(),
             }),
             _ => None,
         }
@@ -57,8 +57,8 @@ impl ExactLimiter {
     pub fn try_admit(&mut self, at: Duration) -> bool {
         match self {
             Self::Bucket {
-                rate,
-                token_time,
+                tokens_per_period: rate,
+                refill_time_per_token: token_time,
                 burst,
                 full_at,
             } => {
@@ -73,7 +73,7 @@ impl ExactLimiter {
             Self::Concurrency {
                 limit,
                 upstream_delay,
-                ends,
+                in_flight_end_times: ends,
             } => {
                 ends.drain(..ends.partition_point(|end| *end <= at));
                 let fits = (ends.len() as u64) < *limit;
@@ -87,7 +87,7 @@ impl ExactLimiter {
 }
 
 /// Checks that there is a reference for `limit`, and that `upstream_delay` has an effect if it is set.
-pub fn check_limit(limit: WindowLimit, upstream_delay: Option<Duration>) -> anyhow::Result<()> {
+pub fn check_limit_supported(limit: WindowLimit, upstream_delay: Option<Duration>) -> anyhow::Result<()> {
     ensure!(
         limit.is_window() || ExactLimiter::new(limit, Duration::ZERO).is_some(),
         "--limit `{limit}` is not a limit by itself and cannot be measured: use a value such as `100/10s`, \
@@ -101,7 +101,7 @@ pub fn check_limit(limit: WindowLimit, upstream_delay: Option<Duration>) -> anyh
 }
 
 /// Checks that `mode` can enforce `limit`.
-pub fn check_mode(limit: WindowLimit, mode: SyncMode) -> anyhow::Result<()> {
+pub fn check_mode_supports_limit(limit: WindowLimit, mode: SyncMode) -> anyhow::Result<()> {
     if let Some((_, reason)) = limit.objection_to(mode) {
         bail!("cannot enforce `{limit}`: {reason}");
     }
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     /// Returns the arrival times, in milliseconds, of the requests that are admitted.
-    fn admitted(limit: &str, arrivals: &[u64]) -> Vec<u64> {
+    fn admitted_arrival_times(limit: &str, arrivals: &[u64]) -> Vec<u64> {
         let mut limiter = ExactLimiter::new(limit.parse().unwrap(), Duration::from_millis(100)).unwrap();
         let arrivals = arrivals.iter().copied();
         arrivals
@@ -125,7 +125,7 @@ mod tests {
     fn a_bucket_starts_full_keeps_fractions_and_holds_only_its_burst() {
         let arrivals = [0, 0, 0, 333, 334, 666, 667, 1_000, 9_000, 9_000, 9_000];
         assert_eq!(
-            admitted("3/second burst 2", &arrivals),
+            admitted_arrival_times("3/second burst 2", &arrivals),
             [0, 0, 334, 667, 1_000, 9_000, 9_000]
         );
     }
@@ -133,6 +133,9 @@ mod tests {
     #[test]
     fn a_slot_is_free_when_its_response_ends() {
         let arrivals = [0, 10, 20, 99, 100, 105, 110];
-        assert_eq!(admitted("2 concurrent", &arrivals), [0, 10, 100, 110]);
+        assert_eq!(
+            admitted_arrival_times("2 concurrent", &arrivals),
+            [0, 10, 100, 110]
+        );
     }
 }

@@ -42,10 +42,10 @@ pub struct Metric<S> {
     /// The metric's type.
     pub kind: MetricKind,
     /// The names of the metric's labels.
-    pub labels: Labels,
+    pub labels: LabelNames,
     /// The description for operators.
     pub help: &'static str,
-    is_there: fn(&S) -> bool,
+    is_exported: fn(&S) -> bool,
     read: ReadSamples<S>,
 }
 
@@ -63,7 +63,7 @@ pub enum MetricKind {
 /// Declares a gauge.
 pub const fn gauge<S>(
     name: &'static str,
-    labels: Labels,
+    labels: LabelNames,
     help: &'static str,
     read: ReadSamples<S>,
 ) -> Metric<S> {
@@ -73,7 +73,7 @@ pub const fn gauge<S>(
 /// Declares a counter.
 pub const fn counter<S>(
     name: &'static str,
-    labels: Labels,
+    labels: LabelNames,
     help: &'static str,
     read: ReadSamples<S>,
 ) -> Metric<S> {
@@ -83,7 +83,7 @@ pub const fn counter<S>(
 /// Declares a histogram of durations.
 pub const fn histogram<S>(
     name: &'static str,
-    labels: Labels,
+    labels: LabelNames,
     help: &'static str,
     read: ReadSamples<S>,
 ) -> Metric<S> {
@@ -91,16 +91,16 @@ pub const fn histogram<S>(
 }
 
 /// The label names of a metric.
-pub type Labels = &'static [&'static str];
+pub type LabelNames = &'static [&'static str];
 
 /// A function that emits a metric's samples from an `S`.
-pub type ReadSamples<S> = fn(&S, &mut Samples<'_>);
+pub type ReadSamples<S> = fn(&S, &mut SampleSink<'_>);
 
 impl<S> Metric<S> {
     const fn new(
         kind: MetricKind,
         name: &'static str,
-        labels: Labels,
+        labels: LabelNames,
         help: &'static str,
         read: ReadSamples<S>,
     ) -> Self {
@@ -109,7 +109,7 @@ impl<S> Metric<S> {
             kind,
             labels,
             help,
-            is_there: |_| true,
+            is_exported: |_| true,
             read,
         }
     }
@@ -117,18 +117,18 @@ impl<S> Metric<S> {
     /// Omits the metric from a scrape unless `is_there` returns true, as for a feature that can be disabled.
     #[must_use]
     pub const fn only_where(mut self, is_there: fn(&S) -> bool) -> Self {
-        self.is_there = is_there;
+        self.is_exported = is_there;
         self
     }
 
     /// Returns whether a scrape of `source` includes this metric.
     pub fn is_there(&self, source: &S) -> bool {
-        (self.is_there)(source)
+        (self.is_exported)(source)
     }
 
     /// Calls `write` with the labels and value of each sample of `source`.
     pub fn read(&self, source: &S, mut write: impl FnMut(&[(&str, &str)], SampleValue<'_>)) {
-        let mut samples = Samples {
+        let mut samples = SampleSink {
             label_names: self.labels,
             write: &mut write,
         };
@@ -140,19 +140,19 @@ impl<S> Metric<S> {
 type WriteSample<'a> = dyn FnMut(&[(&str, &str)], SampleValue<'_>) + 'a;
 
 /// A sink for the samples of one metric.
-pub struct Samples<'a> {
-    label_names: Labels,
+pub struct SampleSink<'a> {
+    label_names: LabelNames,
     write: &'a mut WriteSample<'a>,
 }
 
-impl Samples<'_> {
+impl SampleSink<'_> {
     /// Emits the only sample of a metric without labels.
     pub fn one<'v>(&mut self, value: impl Into<SampleValue<'v>>) {
         (self.write)(&[], value.into());
     }
 
     /// Emits a sample with the values `labels`, in the order of the metric's label names. Labels that are `None` are omitted.
-    pub fn labeled<'l, 'v, const N: usize>(
+    pub fn emit_labeled<'l, 'v, const N: usize>(
         &mut self,
         labels: [impl Into<Option<&'l str>>; N],
         value: impl Into<SampleValue<'v>>,
@@ -164,9 +164,9 @@ impl Samples<'_> {
     }
 
     /// Emits one sample for each of `counts`, for a metric with one label.
-    pub fn each<L: AsRef<str>>(&mut self, counts: &[(L, u64)]) {
+    pub fn emit_per_label<L: AsRef<str>>(&mut self, counts: &[(L, u64)]) {
         for (label, count) in counts {
-            self.labeled([label.as_ref()], *count);
+            self.emit_labeled([label.as_ref()], *count);
         }
     }
 }
@@ -241,13 +241,15 @@ mod tests {
         counter("opened", &[], "Times that it was opened", |it, to| {
             to.one(it.total);
         }),
-        counter("opened_by", &["who"], "By whom", |it, to| to.each(&it.by_user)),
+        counter("opened_by", &["who"], "By whom", |it, to| {
+            to.emit_per_label(&it.by_user);
+        }),
         gauge(
             "bell",
             &["side", "button"],
             "How it rings",
             |it: &TestSource, to| {
-                to.labeled([Some("front"), None], it.optional_value.unwrap_or_default());
+                to.emit_labeled([Some("front"), None], it.optional_value.unwrap_or_default());
             },
         )
         .only_where(|it| it.optional_value.is_some()),

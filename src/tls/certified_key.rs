@@ -13,7 +13,7 @@ use crate::{provider, public_key};
 const RSA_SIGNING_BITS_MAX: usize = 4096;
 
 /// The message for a key that rustls cannot load. rustls gives no reason, so this lists ring's requirements.
-const UNREADABLE_KEY: &str = "the private key is damaged or has an unsupported form: RSA keys must have 2048, 3072 or 4096 bits, \
+const UNREADABLE_KEY_MESSAGE: &str = "the private key is damaged or has an unsupported form: RSA keys must have 2048, 3072 or 4096 bits, \
                               and ECDSA keys must include the uncompressed public key";
 
 /// Removes the UTF-8 byte order marks from `pem`. Windows editors add them, and they would hide the section that follows.
@@ -34,7 +34,7 @@ pub fn certified_key(
     chain: Vec<CertificateDer<'static>>,
     private: PrivateKeyDer<'static>,
 ) -> Result<Arc<CertifiedKey>, Error> {
-    let certificate = public_key::parse(chain.first().ok_or(Error::NoCertificatesPresented)?)?;
+    let certificate = public_key::parse_certificate(chain.first().ok_or(Error::NoCertificatesPresented)?)?;
     if let Some(kind) = public_key::unsupported_key_type(&certificate, RSA_SIGNING_BITS_MAX) {
         return Err(certificate_error(format!(
             "{kind} keys are not supported; use {SUPPORTED_KEYS}"
@@ -43,7 +43,7 @@ pub fn certified_key(
     let signer = provider()
         .key_provider
         .load_private_key(private)
-        .map_err(|_| certificate_error(UNREADABLE_KEY.to_owned()))?;
+        .map_err(|_| certificate_error(UNREADABLE_KEY_MESSAGE.to_owned()))?;
     if signer.public_key() != Some(public_key::public_key(&certificate)?) {
         return Err(InconsistentKeys::KeyMismatch.into());
     }

@@ -10,7 +10,7 @@ const HOST_NAME_TYPE: u8 = 0;
 /// Reassembles a ClientHello from its records. The caller bounds the input.
 #[derive(Debug, Default)]
 pub struct HelloReader {
-    message: Vec<u8>,
+    handshake_bytes: Vec<u8>,
     /// The number of input bytes whose records have been added to `message`.
     consumed_bytes: usize,
 }
@@ -30,7 +30,7 @@ impl HelloReader {
     /// Continues parsing. `received` must contain all bytes that the client has sent so far.
     pub fn read(&mut self, received: &[u8]) -> HelloState {
         loop {
-            let mut rest = Input(received.get(self.consumed_bytes..).unwrap_or_default());
+            let mut rest = ByteReader(received.get(self.consumed_bytes..).unwrap_or_default());
             if rest.0.first().is_some_and(|kind| *kind != HANDSHAKE_RECORD) {
                 return HelloState::Invalid;
             }
@@ -38,19 +38,19 @@ impl HelloReader {
                 return HelloState::Incomplete;
             };
             self.consumed_bytes = received.len() - rest.0.len();
-            self.message.extend_from_slice(fragment.0);
-            let mut message = Input(&self.message);
+            self.handshake_bytes.extend_from_slice(fragment.0);
+            let mut message = ByteReader(&self.handshake_bytes);
             if message.take(1) != Some(&[CLIENT_HELLO]) {
                 return HelloState::Invalid;
             }
             if let Some(body) = message.vector(3) {
-                return HelloState::Complete(server_name(body));
+                return HelloState::Complete(parse_server_name(body));
             }
         }
     }
 }
 
-fn server_name(mut body: Input<'_>) -> Option<String> {
+fn parse_server_name(mut body: ByteReader<'_>) -> Option<String> {
     // Version and random; then session ID, cipher suites and compression methods.
     body.take(2 + 32)?;
     for length_bytes in [1, 2, 1] {
@@ -66,9 +66,9 @@ fn server_name(mut body: Input<'_>) -> Option<String> {
         .then(|| name.to_ascii_lowercase())
 }
 
-struct Input<'i>(&'i [u8]);
+struct ByteReader<'i>(&'i [u8]);
 
-impl<'i> Input<'i> {
+impl<'i> ByteReader<'i> {
     fn take(&mut self, count: usize) -> Option<&'i [u8]> {
         self.0.split_off(..count)
     }
@@ -87,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    fn vector(length_bytes: usize, content: &[u8]) -> Vec<u8> {
+    fn length_prefixed(length_bytes: usize, content: &[u8]) -> Vec<u8> {
         [
             &content.len().to_be_bytes()[size_of::<usize>() - length_bytes..],
             content,
@@ -96,12 +96,15 @@ mod tests {
     }
 
     /// A hello of TLS 1.0 with one CBC cipher suite, in records of `record_bytes`.
-    fn hello(name: Option<&str>, record_bytes: usize) -> Vec<u8> {
+    fn build_client_hello(name: Option<&str>, record_bytes: usize) -> Vec<u8> {
         let extensions = name.map(|name| {
-            let list = vector(2, &[&[HOST_NAME_TYPE], &*vector(2, name.as_bytes())].concat());
-            vector(
+            let list = length_prefixed(
                 2,
-                &[&[0, 35, 0, 0], &SNI_EXTENSION[..], &vector(2, &list)].concat(),
+                &[&[HOST_NAME_TYPE], &*length_prefixed(2, name.as_bytes())].concat(),
+            );
+            length_prefixed(
+                2,
+                &[&[0, 35, 0, 0], &SNI_EXTENSION[..], &length_prefixed(2, &list)].concat(),
             )
         });
         let body = [
@@ -111,8 +114,8 @@ mod tests {
             &extensions.unwrap_or_default(),
         ]
         .concat();
-        let message = [vec![CLIENT_HELLO], vector(3, &body)].concat();
-        let record = |fragment| [vec![HANDSHAKE_RECORD, 3, 1], vector(2, fragment)].concat();
+        let message = [vec![CLIENT_HELLO], length_prefixed(3, &body)].concat();
+        let record = |fragment| [vec![HANDSHAKE_RECORD, 3, 1], length_prefixed(2, fragment)].concat();
         message.chunks(record_bytes).flat_map(record).collect()
     }
 
@@ -122,7 +125,7 @@ mod tests {
             name in prop::option::of("[a-zA-Z0-9._-]{1,40}"),
             record_bytes in 1_usize..150,
         ) {
-            let (bytes, mut reader) = (hello(name.as_deref(), record_bytes), HelloReader::default());
+            let (bytes, mut reader) = (build_client_hello(name.as_deref(), record_bytes), HelloReader::default());
             for end in 0..bytes.len() {
                 prop_assert_eq!(reader.read(&bytes[..end]), HelloState::Incomplete);
             }
@@ -131,7 +134,7 @@ mod tests {
 
         #[test]
         fn a_damaged_hello_yields_only_a_printable_name(damage in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 1..4)) {
-            let mut bytes = hello(Some("app.test"), 100);
+            let mut bytes = build_client_hello(Some("app.test"), 100);
             for (index, byte) in damage {
                 *index.get_mut(&mut bytes) = byte;
             }

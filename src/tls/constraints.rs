@@ -7,7 +7,7 @@ use x509_cert::der::DateTime;
 use x509_cert::der::asn1::ObjectIdentifier as Oid;
 
 use crate::errors::certificate_error;
-use crate::x509_fields::{CertFields, DIRECTORY_TAG, DNS_TAG, EMAIL_TAG, Subtree};
+use crate::x509_fields::{CertFields, DIRECTORY_TAG, DNS_TAG, EMAIL_TAG, NameConstraint};
 
 const COMMON_NAME: Oid = Oid::new_unwrap("2.5.4.3");
 const EMAIL_ADDRESS: Oid = Oid::new_unwrap("1.2.840.113549.1.9.1");
@@ -27,8 +27,8 @@ const KEY_AGREEMENT: u8 = 0x08;
 pub(crate) const KEY_CERT_SIGN: u8 = 0x04;
 
 /// Bits of nsCertType.
-const SSL_CLIENT: u8 = 0x80;
-const SSL_SERVER: u8 = 0x40;
+const NETSCAPE_SSL_CLIENT: u8 = 0x80;
+const NETSCAPE_SSL_SERVER: u8 = 0x40;
 const SSL_CA: u8 = 0x04;
 
 /// The kind of peer that a certificate is verified for.
@@ -115,8 +115,11 @@ pub(crate) fn check_leaf(
 ) -> Result<(), CertificateError> {
     let (not_before, not_after) = leaf.validity.clone().into_inner();
     let (key_usages, netscape_type) = match purpose {
-        Purpose::Server => (DIGITAL_SIGNATURE | KEY_AGREEMENT | KEY_ENCIPHERMENT, SSL_SERVER),
-        Purpose::Client => (DIGITAL_SIGNATURE | KEY_AGREEMENT, SSL_CLIENT),
+        Purpose::Server => (
+            DIGITAL_SIGNATURE | KEY_AGREEMENT | KEY_ENCIPHERMENT,
+            NETSCAPE_SSL_SERVER,
+        ),
+        Purpose::Client => (DIGITAL_SIGNATURE | KEY_AGREEMENT, NETSCAPE_SSL_CLIENT),
     };
     if time < not_before {
         Err(CertificateError::NotValidYetContext { time, not_before })
@@ -154,7 +157,7 @@ fn format_date(time: UnixTime) -> String {
 }
 
 /// Checks the common names that look like host names against the DNS constraints, unless the leaf has a DNS alternative name.
-fn permits_common_names(subtrees: &[Subtree], leaf: &CertFields) -> bool {
+fn permits_common_names(subtrees: &[NameConstraint], leaf: &CertFields) -> bool {
     let is_label = |label: &[u8]| {
         let is_valid = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
         !label.is_empty() && !label.starts_with(b"-") && !label.ends_with(b"-") && label.iter().all(is_valid)
@@ -169,11 +172,11 @@ fn permits_common_names(subtrees: &[Subtree], leaf: &CertFields) -> bool {
     let permits_all = |names: Vec<Vec<u8>>| names.iter().filter(|name| is_host(name)).all(permits);
     let forms = leaf.extensions.san_types.as_ref();
     forms.is_some_and(|forms| forms.contains(&DNS_TAG))
-        || leaf.attributes(COMMON_NAME).is_some_and(permits_all)
+        || leaf.subject_attributes(COMMON_NAME).is_some_and(permits_all)
 }
 
 /// Checks the email addresses in a subject against the email constraints (RFC 5280 §4.2.1.10).
-fn permits_emails(subtrees: &[Subtree], certificate: &CertFields) -> bool {
+fn permits_emails(subtrees: &[NameConstraint], certificate: &CertFields) -> bool {
     let is_within = |address: &[u8], base: &[u8]| {
         let at = base.iter().rposition(|byte| *byte == b'@');
         let (mailbox, host) = base.split_at(at.unwrap_or(0));
@@ -184,15 +187,15 @@ fn permits_emails(subtrees: &[Subtree], certificate: &CertFields) -> bool {
         })
     };
     let permits = |address: &Vec<u8>| permits_name(subtrees, EMAIL_TAG, |base| is_within(address, base));
-    let addresses = certificate.attributes(EMAIL_ADDRESS);
+    let addresses = certificate.subject_attributes(EMAIL_ADDRESS);
     addresses.is_some_and(|addresses| addresses.iter().all(permits))
 }
 
 /// Whether a name is in no excluded subtree of its form, and in a permitted one if there are any.
-fn permits_name(subtrees: &[Subtree], form: u32, is_within: impl Fn(&[u8]) -> bool) -> bool {
+fn permits_name(subtrees: &[NameConstraint], form: u32, is_within: impl Fn(&[u8]) -> bool) -> bool {
     let of_form = subtrees.iter().filter(|subtree| subtree.name_tag == form);
-    let (permitted, excluded): (Vec<&Subtree>, Vec<_>) = of_form.partition(|it| it.is_permitted);
-    let matches = |subtrees: &[&Subtree]| subtrees.iter().any(|subtree| is_within(&subtree.base));
+    let (permitted, excluded): (Vec<&NameConstraint>, Vec<_>) = of_form.partition(|it| it.is_permitted);
+    let matches = |subtrees: &[&NameConstraint]| subtrees.iter().any(|subtree| is_within(&subtree.base));
     (permitted.is_empty() || matches(&permitted)) && !matches(&excluded)
 }
 

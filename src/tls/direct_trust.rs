@@ -18,18 +18,18 @@ use crate::trust_anchors::{Anchor, PeerRole};
 use crate::x509_fields::CertFields;
 
 /// Verifies a certificate that the web PKI rules rejected with `error`. Returns that error if no exception applies.
-pub(crate) fn verify_fallback(
+pub(crate) fn verify_after_webpki_rejection(
     anchors: &[Anchor],
     der: &CertificateDer<'_>,
     role: PeerRole<'_>,
     now: UnixTime,
     error: Error,
 ) -> Result<(), Error> {
-    let (Ok(parsed), Some(leaf)) = (public_key::parse(der), CertFields::parse(der)) else {
+    let (Ok(parsed), Some(leaf)) = (public_key::parse_certificate(der), CertFields::parse(der)) else {
         return Err(error);
     };
     let has_names = leaf.extensions.san_types.is_some();
-    let is_pinned = anchors.iter().any(|anchor| anchor.pins(der));
+    let is_pinned = anchors.iter().any(|anchor| anchor.is_pinned_leaf(der));
     if is_pinned {
         check_chain(&leaf, &[], role.purpose(), now)?;
     } else {
@@ -74,7 +74,7 @@ fn missing_san_error() -> Error {
 /// Whether `anchor` has signed `leaf`, whose encoding is `der`. Name constraints on alternative names are not evaluated here, so
 /// they fail closed.
 fn has_signed(anchor: &Anchor, leaf: &Certificate, der: &[u8]) -> bool {
-    let Some(Ok(signer)) = anchor.der.as_ref().map(public_key::parse) else {
+    let Some(Ok(signer)) = anchor.der.as_ref().map(public_key::parse_certificate) else {
         return false;
     };
     if anchor.fields.extensions.name_constraints.is_some()
@@ -93,7 +93,7 @@ fn has_signed(anchor: &Anchor, leaf: &Certificate, der: &[u8]) -> bool {
     let algorithms = algorithms.filter(|algorithm| {
         public_key::is_algorithm(leaf.signature_algorithm(), &algorithm.signature_alg_id())
     });
-    public_key::verify(&signer, algorithms, &signed, signature).is_ok()
+    public_key::verify_signature(&signer, algorithms, &signed, signature).is_ok()
 }
 
 /// Checks that the common name of `leaf` matches `name`. A wildcard matches exactly one label (RFC 6125 §6.4.3).

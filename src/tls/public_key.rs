@@ -25,7 +25,7 @@ const RSA_VERIFIED_BITS_MAX: usize = 8192;
 /// A parsed certificate. Like OpenSSL, this profile accepts serial numbers of more than 20 bytes.
 pub type Certificate = CertificateInner<Raw>;
 
-pub(crate) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
+pub(crate) fn parse_certificate(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
     Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding.into())
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn public_key(certificate: &Certificate) -> Result<SubjectPublicKeyIn
 /// Names the key type of a certificate if Weir cannot verify its signatures, as in "ECDSA P-521".
 #[must_use]
 pub fn unsupported_key(certificate: &CertificateDer<'_>) -> Option<String> {
-    unsupported_key_type(&parse(certificate).ok()?, RSA_VERIFIED_BITS_MAX)
+    unsupported_key_type(&parse_certificate(certificate).ok()?, RSA_VERIFIED_BITS_MAX)
 }
 
 pub(crate) fn unsupported_key_type(certificate: &Certificate, rsa_bits_max: usize) -> Option<String> {
@@ -73,7 +73,7 @@ pub(crate) fn is_algorithm(algorithm: &AlgorithmIdentifierOwned, expected: &[u8]
 }
 
 /// Verifies `signature` with the key of `signer`, using those of `algorithms` that match its key type.
-pub(crate) fn verify<'a>(
+pub(crate) fn verify_signature<'a>(
     signer: &Certificate,
     algorithms: impl IntoIterator<Item = &'a &'static dyn SignatureVerificationAlgorithm>,
     message: &[u8],
@@ -93,6 +93,6 @@ pub(crate) fn verify<'a>(
 
 /// Parses a certificate if it has X.509 version 1, whose key rustls cannot read.
 pub(crate) fn parse_version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
-    let certificate = parse(der).ok()?;
+    let certificate = parse_certificate(der).ok()?;
     (certificate.tbs_certificate().version() == Version::V1).then_some(certificate)
 }

@@ -56,7 +56,7 @@ impl PeerRole<'_> {
 }
 
 impl Anchor {
-    pub(crate) fn pins(&self, leaf: &CertificateDer<'_>) -> bool {
+    pub(crate) fn is_pinned_leaf(&self, leaf: &CertificateDer<'_>) -> bool {
         self.fields.is_self_issued() && self.der.as_deref() == Some(&**leaf)
     }
 }
@@ -102,7 +102,7 @@ impl Anchors {
         });
         match verified {
             Err(error) if self.source == AnchorSource::CaFile => {
-                direct_trust::verify_fallback(&self.anchors, leaf, role, now, error)
+                direct_trust::verify_after_webpki_rejection(&self.anchors, leaf, role, now, error)
             }
             verified => verified,
         }
@@ -149,7 +149,7 @@ impl Anchors {
         let read = |der: &[u8]| CertFields::parse(der).ok_or(CertificateError::BadEncoding);
         let intermediates = path.intermediate_certificates().map(|ca| read(&ca.der()));
         let intermediates = intermediates.collect::<Result<Vec<_>, _>>()?;
-        let issuers = match anchor.pins(leaf) {
+        let issuers = match anchor.is_pinned_leaf(leaf) {
             true => Vec::new(),
             false => intermediates.iter().chain([&anchor.fields]).collect(),
         };

@@ -7,7 +7,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, SignatureScheme};
 
 use crate::provider;
-use crate::public_key::{parse_version_1, public_key, verify};
+use crate::public_key::{parse_version_1, public_key, verify_signature};
 use crate::trust_anchors::{AnchorSource, Anchors, PeerRole};
 
 /// Verifies servers.
@@ -86,7 +86,7 @@ macro_rules! handshake_signatures {
                 let found = schemes.find(|(scheme, _)| *scheme == signed.scheme);
                 let (_, algorithms) =
                     found.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-                verify(&certificate, *algorithms, message, signed.signature())?;
+                verify_signature(&certificate, *algorithms, message, signed.signature())?;
                 Ok(HandshakeSignatureValid::assertion())
             })
         }

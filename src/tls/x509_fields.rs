@@ -60,14 +60,14 @@ pub(crate) struct Extensions {
     pub(crate) extended_key_usage: Option<Vec<Vec<u8>>>,
     /// The type tag of each subject alternative name.
     pub(crate) san_types: Option<Vec<u32>>,
-    pub(crate) name_constraints: Option<Vec<Subtree>>,
+    pub(crate) name_constraints: Option<Vec<NameConstraint>>,
     /// Whether there is an unknown critical extension, or that of a proxy certificate (RFC 3820).
     pub(crate) has_unsupported_extension: bool,
 }
 
 /// One name constraint (RFC 5280 §4.2.1.10).
 #[derive(Debug)]
-pub(crate) struct Subtree {
+pub(crate) struct NameConstraint {
     pub(crate) is_permitted: bool,
     pub(crate) name_tag: u32,
     pub(crate) base: Vec<u8>,
@@ -111,7 +111,7 @@ impl CertFields {
     }
 
     /// Returns the subject's attributes of type `id`. Dropping zero bytes converts ASCII text from UTF-16.
-    pub(crate) fn attributes(&self, id: Oid) -> Option<Vec<Vec<u8>>> {
+    pub(crate) fn subject_attributes(&self, id: Oid) -> Option<Vec<Vec<u8>>> {
         let mut values = Vec::new();
         for set in elements(AnyRef::from_der(&self.subject).ok()?)? {
             for attribute in elements(set)? {
@@ -148,7 +148,7 @@ impl Extensions {
         } else if is(&SUBJECT_ALT_NAME) {
             self.san_types = Some(elements(value()?)?.into_iter().map(tag_number).collect());
         } else if is(&NAME_CONSTRAINTS) {
-            self.name_constraints = Some(subtrees(value()?)?);
+            self.name_constraints = Some(parse_name_constraints(value()?)?);
         } else {
             self.has_unsupported_extension |=
                 is(&PROXY_CERTIFICATE) || has_true_boolean(&parts) && !IGNORED_EXTENSIONS.iter().any(is);
@@ -157,12 +157,12 @@ impl Extensions {
     }
 }
 
-fn subtrees(constraints: AnyRef<'_>) -> Option<Vec<Subtree>> {
+fn parse_name_constraints(constraints: AnyRef<'_>) -> Option<Vec<NameConstraint>> {
     let mut subtrees = Vec::new();
     for list in elements(constraints)? {
         for subtree in elements(list)? {
             let base = *elements(subtree)?.first()?;
-            subtrees.push(Subtree {
+            subtrees.push(NameConstraint {
                 is_permitted: tag_number(list) == 0,
                 name_tag: tag_number(base),
                 base: base.value().to_vec(),

@@ -23,10 +23,11 @@ const EXPORTS: [&str; 3] = [
 
 /// Types that appear in released signatures but have no public path. Update a path here when its type moves.
 mod unnamed {
-    pub(crate) use {
-        weir_config::document as settings, weir_ratelimit_service::standalone as ratelimit,
-        weir_sim as experiments,
-    };
+    pub(crate) use {weir_config::document as settings, weir_ratelimit_service::standalone as ratelimit};
+
+    pub(crate) mod experiments {
+        pub(crate) use weir_sim::{TrafficStats as Traffic, *};
+    }
 
     pub(crate) mod cluster {
         pub(crate) use weir_cluster::snapshot::SnapshotDraft as Draft;
@@ -41,13 +42,13 @@ mod unnamed {
     }
 
     pub(crate) mod io {
-        pub(crate) use weir_telemetry::metrics::*;
+        pub(crate) use weir_telemetry::metrics::{LabelNames as Labels, *};
         pub(crate) use weir_telemetry::problem::Finding;
     }
 
     pub(crate) mod kubernetes {
         pub(crate) use weir::gateway::ManifestOptions as Options;
-        pub(crate) use weir_kubernetes::*;
+        pub(crate) use weir_kubernetes::{ReservedConfigNames as ReservedNames, *};
     }
 }
 

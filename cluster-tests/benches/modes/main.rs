@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 
-use contestant::Contestant;
-use report::{Figures, Report};
+use contestant::BenchmarkedLimiter;
+use report::{ModeResults, Report};
 
 /// What every node counts in.
 const WINDOW: Duration = Duration::from_secs(10);
@@ -26,10 +26,10 @@ const WINDOW: Duration = Duration::from_secs(10);
 const USAGE: &str = "usage: scripts/bench-modes [--nodes 3,10,20] [--rounds N] [--limit L] [--modes local,gossip,bounded,redis]";
 
 /// What the command line asks for.
-struct Plan {
-    nodes: Vec<usize>,
-    rounds: usize,
-    limit: u64,
+struct BenchmarkPlan {
+    cluster_sizes: Vec<usize>,
+    round_count: usize,
+    hit_limit: u64,
     modes: Vec<String>,
 }
 
@@ -38,40 +38,40 @@ async fn main() -> anyhow::Result<()> {
     // Cargo adds `--bench` to what it was given.
     let args = std::env::args().skip(1).filter(|arg| arg != "--bench");
     let args: Vec<String> = args.collect();
-    let plan = Plan::parse(&args)?;
+    let plan = BenchmarkPlan::parse(&args)?;
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     println!(
         "{} hits in each {WINDOW:?}, {} rounds, load {}",
-        plan.limit,
-        plan.rounds,
+        plan.hit_limit,
+        plan.round_count,
         load.trim()
     );
     let mut figures = Vec::new();
-    for nodes in &plan.nodes {
-        figures.extend(compare(&plan, *nodes).await?);
+    for nodes in &plan.cluster_sizes {
+        figures.extend(measure_all_modes(&plan, *nodes).await?);
     }
-    Report::new(plan.limit, plan.rounds, load.trim(), &figures).print();
+    Report::new(plan.hit_limit, plan.round_count, load.trim(), &figures).print();
     Ok(())
 }
 
 /// Measures every mode on this many nodes.
-async fn compare(plan: &Plan, nodes: usize) -> anyhow::Result<Vec<Figures>> {
+async fn measure_all_modes(plan: &BenchmarkPlan, nodes: usize) -> anyhow::Result<Vec<ModeResults>> {
     let mut contestants = Vec::new();
     for mode in &plan.modes {
-        contestants.push(Contestant::start(mode, nodes, plan.limit, WINDOW).await?);
+        contestants.push(BenchmarkedLimiter::start(mode, nodes, plan.hit_limit, WINDOW).await?);
     }
     let mut figures = Vec::new();
     for (mode, contestant) in plan.modes.iter().zip(&contestants) {
-        figures.push(Figures::new(
+        figures.push(ModeResults::new(
             mode,
             nodes,
-            measure::idle_messages(contestant).await?,
+            measure::idle_messages_per_second(contestant).await?,
         ));
     }
-    for round in 0..plan.rounds {
+    for round in 0..plan.round_count {
         for turn in 0..contestants.len() {
             let index = (turn + round) % contestants.len();
-            let seen = measure::round(&contestants[index], round, plan.limit, WINDOW).await?;
+            let seen = measure::measure_round(&contestants[index], round, plan.hit_limit, WINDOW).await?;
             println!(
                 "  {nodes} nodes, round {}, {}: {seen}",
                 round + 1,
@@ -83,12 +83,12 @@ async fn compare(plan: &Plan, nodes: usize) -> anyhow::Result<Vec<Figures>> {
     Ok(figures)
 }
 
-impl Plan {
+impl BenchmarkPlan {
     fn parse(args: &[String]) -> anyhow::Result<Self> {
         let mut plan = Self {
-            nodes: vec![3, 10, 20],
-            rounds: 3,
-            limit: 1_000,
+            cluster_sizes: vec![3, 10, 20],
+            round_count: 3,
+            hit_limit: 1_000,
             modes: contestant::MODES.map(str::to_owned).to_vec(),
         };
         let mut args = args.iter();
@@ -96,20 +96,20 @@ impl Plan {
             let value = args.next().context(USAGE)?;
             match name.as_str() {
                 "--nodes" => {
-                    plan.nodes = value
+                    plan.cluster_sizes = value
                         .split(',')
                         .map(str::parse)
                         .collect::<Result<_, _>>()
                         .context(USAGE)?;
                 }
-                "--rounds" => plan.rounds = value.parse().context(USAGE)?,
-                "--limit" => plan.limit = value.parse().context(USAGE)?,
+                "--rounds" => plan.round_count = value.parse().context(USAGE)?,
+                "--limit" => plan.hit_limit = value.parse().context(USAGE)?,
                 "--modes" => plan.modes = value.split(',').map(str::to_owned).collect(),
                 _ => bail!(USAGE),
             }
         }
         ensure!(
-            plan.rounds > 0 && plan.limit > 0 && !plan.nodes.contains(&0),
+            plan.round_count > 0 && plan.hit_limit > 0 && !plan.cluster_sizes.contains(&0),
             USAGE
         );
         Ok(plan)

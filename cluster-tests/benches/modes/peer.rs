@@ -10,23 +10,23 @@ use cluster_tests::{Process, binary};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-const ANNOUNCEMENT: &str = "listening on ";
+const LISTENING_LINE_PREFIX: &str = "listening on ";
 
 /// The processes of this contestant. Dropping it kills them.
-pub(crate) struct Peers {
+pub(crate) struct ReferenceProxies {
     addresses: Vec<SocketAddr>,
     processes: Vec<Child>,
 }
 
 /// The port of Redis, the limit, and the window.
-type Counter = (u16, u64, Duration);
+type RedisPortLimitAndWindow = (u16, u64, Duration);
 
-impl Peers {
+impl ReferenceProxies {
     /// Starts `count` processes in front of `upstream`.
     pub(crate) async fn start(
         count: usize,
         upstream: SocketAddr,
-        counter: Option<Counter>,
+        counter: Option<RedisPortLimitAndWindow>,
     ) -> anyhow::Result<Self> {
         let mut peers = Self {
             addresses: Vec::new(),
@@ -42,7 +42,9 @@ impl Peers {
             let mut process = command.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
             let stdout = process.stdout.take().context("a pipe was asked for")?;
             let line = BufReader::new(stdout).lines().next_line().await?;
-            let address = line.as_deref().and_then(|line| line.strip_prefix(ANNOUNCEMENT));
+            let address = line
+                .as_deref()
+                .and_then(|line| line.strip_prefix(LISTENING_LINE_PREFIX));
             peers
                 .addresses
                 .push(address.context("a peer did not start")?.parse()?);

@@ -21,7 +21,7 @@ pub(crate) struct RedisServer {
 impl RedisServer {
     pub(crate) async fn start() -> anyhow::Result<Self> {
         let directory = tempfile::tempdir()?;
-        let port = ports::reserve().port();
+        let port = ports::reserve_port().port();
         let process = Command::new("redis-server")
             .args(["--port", &port.to_string()])
             .args(["--bind", "127.0.0.1"])
@@ -52,7 +52,7 @@ impl RedisServer {
     }
 
     /// How many calls of the counter's script it has answered, by its own count.
-    pub(crate) async fn calls(&self) -> anyhow::Result<f64> {
+    pub(crate) async fn script_call_count(&self) -> anyhow::Result<f64> {
         let mut connection = self.connection.clone();
         let stats: String = redis::cmd("INFO")
             .arg("commandstats")

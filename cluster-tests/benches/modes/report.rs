@@ -2,62 +2,65 @@
 
 use serde_json::json;
 
-use crate::measure::Round;
+use crate::measure::RoundMeasurements;
 
 /// All rounds of one contestant.
-pub(crate) struct Figures {
+pub(crate) struct ModeResults {
     mode: String,
-    nodes: usize,
+    node_count: usize,
     /// Messages a second while idle.
-    idle: f64,
-    rounds: Vec<Round>,
+    idle_messages_per_second: f64,
+    rounds: Vec<RoundMeasurements>,
 }
 
 /// What is printed in the end.
 pub(crate) struct Report<'a> {
-    limit: u64,
-    rounds: usize,
-    load: &'a str,
-    figures: &'a [Figures],
+    hit_limit: u64,
+    round_count: usize,
+    load_average: &'a str,
+    mode_results: &'a [ModeResults],
 }
 
-impl Figures {
+impl ModeResults {
     pub(crate) fn new(mode: &str, nodes: usize, idle: f64) -> Self {
         Self {
             mode: mode.to_owned(),
-            nodes,
-            idle,
+            node_count: nodes,
+            idle_messages_per_second: idle,
             rounds: Vec::new(),
         }
     }
 
-    pub(crate) fn add(&mut self, round: Round) {
+    pub(crate) fn add(&mut self, round: RoundMeasurements) {
         self.rounds.push(round);
     }
 
-    fn sorted(&self, figure: impl Fn(&Round) -> f64) -> Vec<f64> {
+    fn sorted_round_values(&self, figure: impl Fn(&RoundMeasurements) -> f64) -> Vec<f64> {
         let mut all: Vec<f64> = self.rounds.iter().map(figure).collect();
         all.sort_by(f64::total_cmp);
         all
     }
 
-    fn median(&self, figure: impl Fn(&Round) -> f64) -> f64 {
-        let all = self.sorted(figure);
+    fn median(&self, figure: impl Fn(&RoundMeasurements) -> f64) -> f64 {
+        let all = self.sorted_round_values(figure);
         all.get(all.len() / 2).copied().unwrap_or_default()
     }
 
-    fn worst(&self, figure: impl Fn(&Round) -> f64) -> f64 {
-        self.sorted(figure).last().copied().unwrap_or_default()
+    fn worst(&self, figure: impl Fn(&RoundMeasurements) -> f64) -> f64 {
+        self.sorted_round_values(figure)
+            .last()
+            .copied()
+            .unwrap_or_default()
     }
 }
 
 impl<'a> Report<'a> {
-    pub(crate) fn new(limit: u64, rounds: usize, load: &'a str, figures: &'a [Figures]) -> Self {
+    pub(crate) fn new(limit: u64, rounds: usize, load: &'a str, figures: &'a [ModeResults]) -> Self {
         Self {
-            limit,
-            rounds,
-            load,
-            figures,
+            hit_limit: limit,
+            round_count: rounds,
+            load_average: load,
+            mode_results: figures,
         }
     }
 
@@ -68,46 +71,50 @@ impl<'a> Report<'a> {
              | messages / request | idle messages / s | added CPU / request |"
         );
         println!("|---|---|---|---|---|---|---|---|---|---|");
-        for figures in self.figures {
-            let worst = figures.worst(|round| round.steady.max(round.burst));
+        for figures in self.mode_results {
+            let worst = figures.worst(|round| {
+                round
+                    .steady_admitted_to_limit_ratio
+                    .max(round.burst_admitted_to_limit_ratio)
+            });
             println!(
                 "| {} | `{}` | {:.4} | {:.4} | {worst:.4} | {:+.3} ms | {:+.3} ms | {:.3} | {:.0} | {:+.1} µs |",
-                figures.nodes,
+                figures.node_count,
                 figures.mode,
-                figures.median(|round| round.steady),
-                figures.median(|round| round.burst),
-                figures.median(|round| round.added_p50),
-                figures.median(|round| round.added_p99),
-                figures.median(|round| round.messages),
-                figures.idle,
-                figures.median(|round| round.added_cpu),
+                figures.median(|round| round.steady_admitted_to_limit_ratio),
+                figures.median(|round| round.burst_admitted_to_limit_ratio),
+                figures.median(|round| round.added_latency_p50_ms),
+                figures.median(|round| round.added_latency_p99_ms),
+                figures.median(|round| round.messages_per_request),
+                figures.idle_messages_per_second,
+                figures.median(|round| round.added_cpu_micros_per_request),
             );
         }
-        println!("\n{}", self.json());
+        println!("\n{}", self.to_json());
     }
 
-    fn json(&self) -> serde_json::Value {
-        let modes: Vec<_> = self.figures.iter().map(Figures::json).collect();
+    fn to_json(&self) -> serde_json::Value {
+        let modes: Vec<_> = self.mode_results.iter().map(ModeResults::to_json).collect();
         json!({
-            "benchmark": "modes", "limit": self.limit, "rounds": self.rounds,
-            "load_at_start": self.load, "modes": modes,
+            "benchmark": "modes", "limit": self.hit_limit, "rounds": self.round_count,
+            "load_at_start": self.load_average, "modes": modes,
         })
     }
 }
 
-impl Figures {
-    fn json(&self) -> serde_json::Value {
+impl ModeResults {
+    fn to_json(&self) -> serde_json::Value {
         let rounds: Vec<_> = self
             .rounds
             .iter()
             .map(|round| {
                 json!({
-                    "steady": round.steady, "burst": round.burst,
-                    "added_p50_ms": round.added_p50, "added_p99_ms": round.added_p99,
-                    "messages_per_request": round.messages, "added_cpu_us": round.added_cpu,
+                    "steady": round.steady_admitted_to_limit_ratio, "burst": round.burst_admitted_to_limit_ratio,
+                    "added_p50_ms": round.added_latency_p50_ms, "added_p99_ms": round.added_latency_p99_ms,
+                    "messages_per_request": round.messages_per_request, "added_cpu_us": round.added_cpu_micros_per_request,
                 })
             })
             .collect();
-        json!({ "mode": self.mode, "nodes": self.nodes, "idle_messages_per_second": self.idle, "rounds": rounds })
+        json!({ "mode": self.mode, "nodes": self.node_count, "idle_messages_per_second": self.idle_messages_per_second, "rounds": rounds })
     }
 }

@@ -9,7 +9,9 @@ use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
 
 use super::resource::Name;
-use crate::api_server::responses::{ApiResponse, code, is_selected, json_response, object_or_metadata, text};
+use crate::api_server::responses::{
+    ApiResponse, json_response, matches_selectors, object_or_metadata, status_response, text_response,
+};
 use crate::api_server::store::{ApiCall, Fault};
 use crate::api_server::watch::Watch;
 use crate::api_server::{Server, resource};
@@ -28,7 +30,7 @@ impl Server {
             ["apis", group, version] => return self.list_resources(&format!("{group}/{version}")),
             ["apis", group, version, ref rest @ ..] => (format!("{group}/{version}"), rest),
             ["api", version, ref rest @ ..] => (version.to_owned(), rest),
-            _ => return code(StatusCode::NOT_FOUND),
+            _ => return status_response(StatusCode::NOT_FOUND),
         };
         let (namespace, rest) = match rest {
             ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (*namespace, rest),
@@ -41,7 +43,7 @@ impl Server {
                 .headers
                 .get(ACCEPT)
                 .is_some_and(|value| value.to_str().unwrap().contains("as=PartialObjectMetadata")),
-            plural: rest[0].to_owned(),
+            resource_plural: rest[0].to_owned(),
             name: rest.get(1).map(|name| Name::new(namespace, *name)),
             query: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),
             authorization: parts
@@ -49,28 +51,30 @@ impl Server {
                 .get(AUTHORIZATION)
                 .map(|value| value.to_str().unwrap().to_owned()),
         };
-        let plural = call.plural.clone();
+        let plural = call.resource_plural.clone();
         let fault = {
             let mut store = self.store();
-            store.calls.push(call.clone());
+            store.recorded_calls.push(call.clone());
             let fault = store.faults.get(&plural).copied();
             if matches!(
                 fault,
-                Some(Fault::Status(_) | Fault::Throttled | Fault::NotInstalled)
+                Some(Fault::Status(_) | Fault::Throttled | Fault::CrdNotInstalled)
             ) {
                 store.record_fault(&plural);
             }
             fault
         };
         match fault {
-            Some(Fault::Status(failure)) => return code(StatusCode::from_u16(failure).unwrap()),
+            Some(Fault::Status(failure)) => return status_response(StatusCode::from_u16(failure).unwrap()),
             Some(Fault::Throttled) => {
-                let mut response = code(StatusCode::TOO_MANY_REQUESTS);
+                let mut response = status_response(StatusCode::TOO_MANY_REQUESTS);
                 response.headers_mut().insert(RETRY_AFTER, "1".parse().unwrap());
                 return response;
             }
-            Some(Fault::Forbidden) => return code(StatusCode::FORBIDDEN),
-            Some(Fault::NotInstalled) => return text(StatusCode::NOT_FOUND, "404 page not found\n"),
+            Some(Fault::Forbidden) => return status_response(StatusCode::FORBIDDEN),
+            Some(Fault::CrdNotInstalled) => {
+                return text_response(StatusCode::NOT_FOUND, "404 page not found\n");
+            }
             _ => {}
         }
         let response = match (&parts.method, &call.name) {
@@ -99,7 +103,7 @@ impl Server {
         let resources = served.iter().filter(|(of, _)| of == group_version);
         let resources: Vec<_> = resources.map(|(_, plural)| json!({"name": plural})).collect();
         if resources.is_empty() {
-            return text(StatusCode::NOT_FOUND, "404 page not found\n");
+            return text_response(StatusCode::NOT_FOUND, "404 page not found\n");
         }
         json_response(
             StatusCode::OK,
@@ -114,7 +118,7 @@ impl Server {
         let known = resources.filter(|resource| {
             !matches!(
                 store.faults.get(resource.plural),
-                Some(Fault::NotInstalled | Fault::Forbidden)
+                Some(Fault::CrdNotInstalled | Fault::Forbidden)
             )
         });
         known
@@ -130,18 +134,18 @@ impl Server {
     fn list(&self, call: &ApiCall, namespace: &str, group_version: &str) -> ApiResponse {
         let mut store = self.store();
         let (revision, mut rest) = match call.query.get("continue") {
-            Some(_) if store.faults.get(&call.plural) == Some(&Fault::ExpiredPages) => {
-                store.record_fault(&call.plural);
-                return code(StatusCode::GONE);
+            Some(_) if store.faults.get(&call.resource_plural) == Some(&Fault::ExpiredContinueToken) => {
+                store.record_fault(&call.resource_plural);
+                return status_response(StatusCode::GONE);
             }
             Some(token) => store
-                .list_pages
+                .pages_by_continue_token
                 .remove(token)
                 .expect("each page is asked for once"),
             None => {
                 let objects = store.objects.iter();
                 let objects = objects.filter(|((plural, _), object)| {
-                    *plural == call.plural && is_selected(call, namespace, object)
+                    *plural == call.resource_plural && matches_selectors(call, namespace, object)
                 });
                 let objects = objects.map(|(_, object)| {
                     let mut object = object_or_metadata(call, object);
@@ -162,9 +166,9 @@ impl Server {
         let next = rest.split_off(limit.min(rest.len()));
         let mut metadata = json!({"resourceVersion": revision.to_string()});
         if !next.is_empty() {
-            let token = format!("page {}", store.calls.len());
+            let token = format!("page {}", store.recorded_calls.len());
             metadata["continue"] = json!(token);
-            store.list_pages.insert(token, (revision, next));
+            store.pages_by_continue_token.insert(token, (revision, next));
         }
         json_response(
             StatusCode::OK,
@@ -180,7 +184,7 @@ impl Server {
             sent_revision: call.query["resourceVersion"].parse().unwrap(),
             scanned_revision: 0,
             revisions: self.state.revision.subscribe(),
-            termination: None,
+            pending_end_or_error: None,
         };
         let lines = stream::unfold(watch, |mut watch| async {
             let frame = watch.next().await?;
@@ -196,16 +200,16 @@ impl Server {
         body: &Bytes,
         namespace: &str,
     ) -> ApiResponse {
-        let plural = &call.plural;
+        let plural = &call.resource_plural;
         let mut store = self.store();
-        if let Some(failure) = store.write_fault.filter(|_| plural == "httproutes") {
-            return code(StatusCode::from_u16(failure).unwrap());
+        if let Some(failure) = store.write_fault_status.filter(|_| plural == "httproutes") {
+            return status_response(StatusCode::from_u16(failure).unwrap());
         }
         let mut submitted: Value = serde_json::from_slice(body).unwrap_or_default();
         let Some(name) = &call.name else {
             let name = Name::new(namespace, submitted["metadata"]["name"].as_str().unwrap());
             if store.objects.contains_key(&(plural.clone(), name.clone())) {
-                return code(StatusCode::CONFLICT);
+                return status_response(StatusCode::CONFLICT);
             }
             return json_response(
                 StatusCode::CREATED,
@@ -216,7 +220,7 @@ impl Server {
         let Some(mut stored) = stored else {
             // Server-side apply creates a missing object.
             if call.method != Method::PATCH || subresource.is_some() {
-                return code(StatusCode::NOT_FOUND);
+                return status_response(StatusCode::NOT_FOUND);
             }
             submitted["metadata"]["uid"] = json!(format!("uid {}", store.revision));
             return json_response(
@@ -230,7 +234,7 @@ impl Server {
             (&Method::DELETE, _) => {
                 let wanted = &submitted["preconditions"]["resourceVersion"];
                 if !wanted.is_null() && *wanted != version {
-                    return code(StatusCode::CONFLICT);
+                    return status_response(StatusCode::CONFLICT);
                 }
                 return json_response(StatusCode::OK, &store.write("DELETED", plural, name, stored));
             }
@@ -242,7 +246,7 @@ impl Server {
                     let mut changed = stored.clone();
                     changed["spec"]["overtaken"] = json!(true);
                     store.write("MODIFIED", plural, name, changed);
-                    return code(StatusCode::CONFLICT);
+                    return status_response(StatusCode::CONFLICT);
                 }
                 let mut patched = stored.clone();
                 json_patch::patch(
@@ -254,10 +258,10 @@ impl Server {
                 stored["metadata"]["resourceVersion"] = patched["metadata"]["resourceVersion"].take();
             }
             (&Method::PATCH, None) => json_patch::merge(&mut stored, &submitted),
-            _ => return code(StatusCode::METHOD_NOT_ALLOWED),
+            _ => return status_response(StatusCode::METHOD_NOT_ALLOWED),
         }
         if stored["metadata"]["resourceVersion"] != version {
-            return code(StatusCode::CONFLICT);
+            return status_response(StatusCode::CONFLICT);
         }
         json_response(StatusCode::OK, &store.write("MODIFIED", plural, name, stored))
     }

@@ -65,7 +65,7 @@ const fn cluster_scoped(
 }
 
 /// Returns the resource of the objects with this `kind` in their manifests.
-pub(super) fn by_kind(kind: &str) -> Resource {
+pub(super) fn resource_by_kind(kind: &str) -> Resource {
     let found = RESOURCES.into_iter().find(|resource| resource.kind == kind);
     found.unwrap_or_else(|| panic!("the API server has no kind {kind}"))
 }

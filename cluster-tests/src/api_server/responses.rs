@@ -12,7 +12,7 @@ type Body = UnsyncBoxBody<Bytes, &'static str>;
 
 pub(super) type ApiResponse = Response<Body>;
 
-pub(super) fn is_selected(call: &ApiCall, namespace: &str, object: &Value) -> bool {
+pub(super) fn matches_selectors(call: &ApiCall, namespace: &str, object: &Value) -> bool {
     let selector = call
         .query
         .get("fieldSelector")
@@ -37,7 +37,7 @@ pub(super) fn event_line(r#type: &str, object: &Value) -> Bytes {
     format!("{}\n", json!({"type": r#type, "object": object})).into()
 }
 
-pub(super) fn text(code: StatusCode, text: &str) -> ApiResponse {
+pub(super) fn text_response(code: StatusCode, text: &str) -> ApiResponse {
     let body = Full::new(Bytes::copy_from_slice(text.as_bytes())).map_err(|never| match never {});
     let mut response = Response::new(body.boxed_unsync());
     *response.status_mut() = code;
@@ -45,10 +45,10 @@ pub(super) fn text(code: StatusCode, text: &str) -> ApiResponse {
 }
 
 pub(super) fn json_response(code: StatusCode, body: &Value) -> ApiResponse {
-    text(code, &body.to_string())
+    text_response(code, &body.to_string())
 }
 
-pub(super) fn code(code: StatusCode) -> ApiResponse {
+pub(super) fn status_response(code: StatusCode) -> ApiResponse {
     json_response(
         code,
         &json!({"kind": "Status", "code": code.as_u16(), "message": code.canonical_reason()}),

@@ -48,11 +48,11 @@ pub fn kubeconfig(address: SocketAddr) -> Value {
 impl Server {
     /// Starts a plaintext server on a free loopback port.
     pub async fn start() -> Self {
-        Self::start_with(None).await
+        Self::start_with_tls(None).await
     }
 
     /// Starts a server on a free loopback port. With `tls`, it accepts only TLS connections.
-    pub async fn start_with(tls: Option<TlsAcceptor>) -> Self {
+    pub async fn start_with_tls(tls: Option<TlsAcceptor>) -> Self {
         Self::start_at((Ipv4Addr::LOCALHOST, 0).into(), tls).await
     }
 
@@ -120,7 +120,7 @@ impl Server {
 
     /// Sets or clears the fault for requests about objects of `kind`.
     pub fn set_fault(&self, kind: &str, fault: impl Into<Option<Fault>>) {
-        let plural = resource::by_kind(kind).plural.to_owned();
+        let plural = resource::resource_by_kind(kind).plural.to_owned();
         let mut store = self.store();
         match fault.into() {
             Some(fault) => drop(store.faults.insert(plural, fault)),
@@ -130,7 +130,7 @@ impl Server {
 
     /// Makes all writes of HTTPRoutes and their statuses fail with the status `code`. `None` clears the fault.
     pub fn set_write_fault(&self, code: impl Into<Option<u16>>) {
-        self.store().write_fault = code.into();
+        self.store().write_fault_status = code.into();
     }
 
     /// Overwrites the Lease `weir/weir` as if `holder` had just acquired it for `seconds`.
@@ -143,16 +143,16 @@ impl Server {
     }
 
     /// Returns how often a fault for objects of `kind` has been triggered.
-    pub fn fault_count(&self, kind: &str) -> usize {
+    pub fn triggered_fault_count(&self, kind: &str) -> usize {
         self.store()
             .fault_counts
-            .get(resource::by_kind(kind).plural)
+            .get(resource::resource_by_kind(kind).plural)
             .copied()
             .unwrap_or_default()
     }
 
     /// Discards all events, so that watches from earlier revisions expire.
-    pub fn compact(&self) {
+    pub fn compact_event_history(&self) {
         let mut store = self.store();
         store.revision += 1;
         store.compacted_revision = store.revision;
@@ -160,8 +160,8 @@ impl Server {
     }
 
     /// Creates or replaces an object, like `kubectl apply`.
-    pub fn put(&self, kind: &str, namespace: &str, name: &str, fields: Value) {
-        let resource = resource::by_kind(kind);
+    pub fn put_object(&self, kind: &str, namespace: &str, name: &str, fields: Value) {
+        let resource = resource::resource_by_kind(kind);
         let mut object = fields;
         object["apiVersion"] = match resource.group {
             "" => json!(resource.version),
@@ -188,11 +188,11 @@ impl Server {
     /// Creates the Gateway `web` and the Service `app` in the namespace `shop`, and their GatewayClass.
     pub fn put_gateway(&self) {
         let class = json!({"spec": {"controllerName": "weir-gateway.github.io/gateway"}});
-        self.put("GatewayClass", "", "weir", class);
+        self.put_object("GatewayClass", "", "weir", class);
         let listener = json!({"name": "http", "port": 80, "protocol": "HTTP"});
         let gateway = json!({"spec": {"gatewayClassName": "weir", "listeners": [listener]}});
-        self.put("Gateway", "shop", "web", gateway);
-        self.put(
+        self.put_object("Gateway", "shop", "web", gateway);
+        self.put_object(
             "Service",
             "shop",
             "app",
@@ -202,7 +202,7 @@ impl Server {
 
     /// Removes an object.
     pub fn delete(&self, kind: &str, name: &Name) {
-        let plural = resource::by_kind(kind).plural;
+        let plural = resource::resource_by_kind(kind).plural;
         let mut store = self.store();
         let object = store.objects.get(&(plural.to_owned(), name.clone())).cloned();
         if let Some(object) = object {
@@ -222,7 +222,7 @@ impl Server {
     }
 
     /// Returns all resource requests received so far.
-    pub fn calls(&self) -> Vec<ApiCall> {
-        self.store().calls.clone()
+    pub fn recorded_calls(&self) -> Vec<ApiCall> {
+        self.store().recorded_calls.clone()
     }
 }

@@ -15,11 +15,11 @@ pub enum Fault {
     /// Every request fails with 429 and a `Retry-After` header.
     Throttled,
     /// The resource is not installed, so requests fail with 404.
-    NotInstalled,
+    CrdNotInstalled,
     /// The resource is not installed and RBAC does not allow it, so requests fail with 403.
     Forbidden,
     /// Every request for the second page of a list fails with 410 Gone.
-    ExpiredPages,
+    ExpiredContinueToken,
     /// Each watch ends in the middle of its next event.
     TruncatedWatch,
     /// Each watch ends after its next event.
@@ -37,19 +37,19 @@ pub(super) struct Store {
     pub(super) events: Vec<Event>,
     /// The revision up to which events have been discarded.
     pub(super) compacted_revision: u64,
-    pub(super) list_pages: BTreeMap<String, (u64, Vec<Value>)>,
+    pub(super) pages_by_continue_token: BTreeMap<String, (u64, Vec<Value>)>,
     pub(super) faults: BTreeMap<String, Fault>,
     /// The number of times that a fault was triggered, by plural resource name.
     pub(super) fault_counts: BTreeMap<String, usize>,
-    pub(super) calls: Vec<ApiCall>,
-    pub(super) write_fault: Option<u16>,
+    pub(super) recorded_calls: Vec<ApiCall>,
+    pub(super) write_fault_status: Option<u16>,
 }
 
 #[derive(Clone)]
 pub(super) struct Event {
     pub(super) revision: u64,
     pub(super) r#type: &'static str,
-    pub(super) plural: String,
+    pub(super) resource_plural: String,
     pub(super) object: Value,
 }
 
@@ -59,7 +59,7 @@ pub struct ApiCall {
     /// The HTTP method.
     pub method: Method,
     /// The plural name of the requested resource.
-    pub plural: String,
+    pub resource_plural: String,
     /// The name of the requested object, if the path has one.
     pub name: Option<Name>,
     /// The query parameters.
@@ -88,7 +88,7 @@ impl Store {
         self.events.push(Event {
             revision: self.revision,
             r#type,
-            plural: plural.to_owned(),
+            resource_plural: plural.to_owned(),
             object: object.clone(),
         });
         object

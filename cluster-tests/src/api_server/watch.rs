@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::api_server::Server;
-use crate::api_server::responses::{event_line, is_selected, object_or_metadata};
+use crate::api_server::responses::{event_line, matches_selectors, object_or_metadata};
 use crate::api_server::store::{ApiCall, Fault};
 
 /// The idle time after which a watch sends a bookmark.
@@ -25,13 +25,13 @@ pub(super) struct Watch {
     pub(super) scanned_revision: u64,
     pub(super) revisions: watch::Receiver<u64>,
     /// Set after the last line: `Some(None)` ends the response, and `Some(Some(error))` breaks the connection.
-    pub(super) termination: Option<Option<&'static str>>,
+    pub(super) pending_end_or_error: Option<Option<&'static str>>,
 }
 
 impl Watch {
     pub(super) async fn next(&mut self) -> Option<Result<Bytes, &'static str>> {
         loop {
-            if let Some(end) = self.termination {
+            if let Some(end) = self.pending_end_or_error {
                 return end.map(Err);
             }
             // Changes after this point trigger a new notification.
@@ -51,7 +51,7 @@ impl Watch {
 
     /// Returns the next event as a line. If there is none and `with_bookmark` is set, returns a bookmark.
     fn next_line(&mut self, with_bookmark: bool) -> Option<Bytes> {
-        let plural = &self.call.plural;
+        let plural = &self.call.resource_plural;
         let mut store = self.server.store();
         let fault = store.faults.get(plural).copied();
         if fault == Some(Fault::SilentWatch) {
@@ -60,16 +60,16 @@ impl Watch {
         }
         if self.sent_revision < store.compacted_revision {
             store.record_fault(plural);
-            self.termination = Some(None);
+            self.pending_end_or_error = Some(None);
             let status = json!({"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version"});
             return Some(event_line("ERROR", &status));
         }
         // Skip the scanned events, so that thousands of events of other kinds are each examined only once.
         let seen = self.sent_revision.max(self.scanned_revision);
         let first = store.events.partition_point(|event| event.revision <= seen);
-        let next = store.events[first..]
-            .iter()
-            .find(|event| event.plural == *plural && is_selected(&self.call, &self.namespace, &event.object));
+        let next = store.events[first..].iter().find(|event| {
+            event.resource_plural == *plural && matches_selectors(&self.call, &self.namespace, &event.object)
+        });
         let Some(event) = next.cloned() else {
             self.scanned_revision = store.revision;
             if !with_bookmark {
@@ -85,12 +85,13 @@ impl Watch {
             Some(Fault::TruncatedWatch) => {
                 store.record_fault(plural);
                 // Alternate between ending the response normally and breaking the connection.
-                self.termination = Some((store.fault_counts[plural].is_multiple_of(2)).then_some("cut"));
+                self.pending_end_or_error =
+                    Some((store.fault_counts[plural].is_multiple_of(2)).then_some("cut"));
                 Some(line.slice(..line.len() / 2))
             }
             Some(Fault::SingleEventWatch) => {
                 store.record_fault(plural);
-                self.termination = Some(None);
+                self.pending_end_or_error = Some(None);
                 Some(line)
             }
             _ => Some(line),

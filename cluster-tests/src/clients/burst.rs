@@ -36,8 +36,8 @@ impl Burst {
     ///
     /// # Panics
     /// A response is missing, or is neither 200 nor 429.
-    pub async fn send(&mut self, identity: &str) -> Vec<(HttpResponse, Duration)> {
-        self.run(|_| vec![identity.to_owned()]).await
+    pub async fn send_on_all_connections(&mut self, identity: &str) -> Vec<(HttpResponse, Duration)> {
+        self.send_per_connection(|_| vec![identity.to_owned()]).await
     }
 
     /// Sends `requests` in total, sequentially on each connection. `identity` maps a request's number to its client.
@@ -50,11 +50,14 @@ impl Burst {
         identity: impl Fn(usize) -> String,
     ) -> Vec<(HttpResponse, Duration)> {
         let connections = self.connections.len();
-        self.run(|first| (first..requests).step_by(connections).map(&identity).collect())
+        self.send_per_connection(|first| (first..requests).step_by(connections).map(&identity).collect())
             .await
     }
 
-    async fn run(&mut self, identities: impl Fn(usize) -> Vec<String>) -> Vec<(HttpResponse, Duration)> {
+    async fn send_per_connection(
+        &mut self,
+        identities: impl Fn(usize) -> Vec<String>,
+    ) -> Vec<(HttpResponse, Duration)> {
         let mut tasks = JoinSet::new();
         for (number, (mut client, node)) in self.connections.drain(..).enumerate() {
             let identities = identities(number);

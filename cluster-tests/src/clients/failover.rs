@@ -12,15 +12,15 @@ use crate::{DEADLINE, Node, Upstream, wait_until};
 
 #[derive(Clone, Copy, Debug)]
 struct NodeAddresses {
-    listen: SocketAddr,
+    proxy_address: SocketAddr,
     admin: SocketAddr,
 }
 
 impl NodeAddresses {
     fn new(node: &Node) -> Self {
         Self {
-            listen: node.listen(),
-            admin: node.admin(),
+            proxy_address: node.proxy_address(),
+            admin: node.admin_address(),
         }
     }
 }
@@ -33,9 +33,9 @@ pub struct FailoverClient {
     nodes: Vec<NodeAddresses>,
     next_node: usize,
     /// The number of responses, by node ID and by whether the request was admitted.
-    response_counts: BTreeMap<(String, bool), u64>,
+    counts_by_node_and_admission: BTreeMap<(String, bool), u64>,
     /// The number of times that a node was not ready or its connection broke.
-    failovers: u64,
+    failover_count: u64,
 }
 
 impl FailoverClient {
@@ -47,21 +47,21 @@ impl FailoverClient {
             client: Client::new(identity),
             nodes: nodes.iter().map(NodeAddresses::new).collect(),
             next_node: 0,
-            response_counts: BTreeMap::new(),
-            failovers: 0,
+            counts_by_node_and_admission: BTreeMap::new(),
+            failover_count: 0,
         }
     }
 
     /// Returns the number of responses, by node ID and by whether the request was admitted.
     #[must_use]
-    pub fn response_counts(&self) -> &BTreeMap<(String, bool), u64> {
-        &self.response_counts
+    pub fn counts_by_node_and_admission(&self) -> &BTreeMap<(String, bool), u64> {
+        &self.counts_by_node_and_admission
     }
 
     /// Returns the number of times that a node was not ready or its connection broke.
     #[must_use]
-    pub fn failovers(&self) -> u64 {
-        self.failovers
+    pub fn failover_count(&self) -> u64 {
+        self.failover_count
     }
 
     /// Sends requests until `denying_nodes` nodes have each denied three, pausing while the admitted count has reached
@@ -78,23 +78,23 @@ impl FailoverClient {
     ) {
         let denials = |caller: &Self| {
             let denied = caller
-                .response_counts
+                .counts_by_node_and_admission
                 .iter()
                 .filter(|((_, admitted), _)| !admitted);
             denied.filter(|(_, count)| **count >= 3).count()
         };
         while denials(self) < denying_nodes {
-            let admitted = self.admitted();
+            let admitted = self.admitted_count();
             let more = allowance.wait_for(|allowed| *allowed > admitted).await;
             drop(more.expect("the sender outlives the calls"));
             self.send_one().await;
             assert_eq!(
-                self.admitted(),
-                upstream.count(self.client.identity()),
+                self.admitted_count(),
+                upstream.request_count(self.client.identity()),
                 "each was admitted once"
             );
-            self.await_replication(self.admitted()).await;
-            replicated.send_replace(self.admitted());
+            self.await_replication(self.admitted_count()).await;
+            replicated.send_replace(self.admitted_count());
         }
     }
 
@@ -104,21 +104,24 @@ impl FailoverClient {
             let node = self.nodes[self.next_node % self.nodes.len()];
             self.next_node += 1;
             if !is_ready(node.admin).await {
-                self.failovers += 1;
+                self.failover_count += 1;
                 continue;
             }
-            match self.client.try_get(node.listen).await {
+            match self.client.try_get(node.proxy_address).await {
                 Ok(response) => {
-                    let id = response.node().expect("nodes name themselves").to_owned();
+                    let id = response.node_id().expect("nodes name themselves").to_owned();
                     let admitted = match response.status {
                         StatusCode::OK => true,
                         StatusCode::TOO_MANY_REQUESTS => false,
                         other => panic!("node {id} answered {other}"),
                     };
-                    *self.response_counts.entry((id, admitted)).or_default() += 1;
+                    *self
+                        .counts_by_node_and_admission
+                        .entry((id, admitted))
+                        .or_default() += 1;
                     return;
                 }
-                Err(_) => self.failovers += 1,
+                Err(_) => self.failover_count += 1,
             }
         }
         panic!("no node took the request");
@@ -126,8 +129,11 @@ impl FailoverClient {
 
     /// Returns the number of admitted requests.
     #[must_use]
-    pub fn admitted(&self) -> u64 {
-        let admitted = self.response_counts.iter().filter(|((_, admitted), _)| *admitted);
+    pub fn admitted_count(&self) -> u64 {
+        let admitted = self
+            .counts_by_node_and_admission
+            .iter()
+            .filter(|((_, admitted), _)| *admitted);
         admitted.map(|(_, count)| count).sum()
     }
 
@@ -141,7 +147,7 @@ impl FailoverClient {
                         return Ok(());
                     }
                     // If the node stops between the two requests, the next poll detects it.
-                    match total_hits(node.admin).await? {
+                    match fetch_total_hits(node.admin).await? {
                         total_hits if total_hits == admitted => Ok(()),
                         total_hits => Err(format!("{} knows {total_hits} of {admitted}", node.admin)),
                     }
@@ -162,7 +168,7 @@ pub async fn is_ready(admin: SocketAddr) -> bool {
 ///
 /// # Errors
 /// The request to the admin API fails.
-pub async fn total_hits(admin: SocketAddr) -> Result<u64, String> {
+pub async fn fetch_total_hits(admin: SocketAddr) -> Result<u64, String> {
     let response = fetch(admin, "/v1/limits?limit=1").await;
     let body = response.map_err(|error| format!("{error:#}"))?.body;
     let limits: serde_json::Value = serde_json::from_slice(&body).map_err(|error| error.to_string())?;

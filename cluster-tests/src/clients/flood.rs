@@ -16,12 +16,12 @@ const WINDOW_END_MARGIN_MS: u64 = 250;
 /// Requests of one identity over many connections, all within one window.
 #[derive(Clone, Debug)]
 pub struct Flood {
-    identity: String,
+    client_identity: String,
     addresses: Vec<SocketAddr>,
     window: Window,
-    clients: usize,
-    requests: usize,
-    pause: Duration,
+    client_count: usize,
+    requests_max: usize,
+    request_pause: Duration,
 }
 
 impl Flood {
@@ -29,43 +29,58 @@ impl Flood {
     #[must_use]
     pub fn new(identity: impl Into<String>, addresses: Vec<SocketAddr>, window: Window) -> Self {
         Self {
-            identity: identity.into(),
-            clients: 2 * addresses.len(),
+            client_identity: identity.into(),
+            client_count: 2 * addresses.len(),
             addresses,
             window,
-            requests: usize::MAX,
-            pause: Duration::ZERO,
+            requests_max: usize::MAX,
+            request_pause: Duration::ZERO,
         }
     }
 
     /// Sets the number of clients, each with one connection. The default is two per address.
     #[must_use]
-    pub fn clients(self, clients: usize) -> Self {
-        Self { clients, ..self }
+    pub fn client_count(self, clients: usize) -> Self {
+        Self {
+            client_count: clients,
+            ..self
+        }
     }
 
     /// Sets the maximum total number of requests.
     #[must_use]
-    pub fn requests(self, requests: usize) -> Self {
-        Self { requests, ..self }
+    pub fn requests_max(self, requests: usize) -> Self {
+        Self {
+            requests_max: requests,
+            ..self
+        }
     }
 
     /// Sets the pause between two requests of a client.
     #[must_use]
-    pub fn pause(self, pause: Duration) -> Self {
-        Self { pause, ..self }
+    pub fn request_pause(self, pause: Duration) -> Self {
+        Self {
+            request_pause: pause,
+            ..self
+        }
     }
 
     /// Connects all clients, starts them together when the window starts, and counts their responses. Each client sends
     /// requests sequentially, reconnecting if necessary, until it has sent its share or the window is about to end.
     pub async fn run(self) -> Tally {
         let mut running = JoinSet::new();
-        for number in 0..self.clients {
-            let requests =
-                (self.requests / self.clients) + usize::from(number < self.requests % self.clients);
+        for number in 0..self.client_count {
+            let requests = (self.requests_max / self.client_count)
+                + usize::from(number < self.requests_max % self.client_count);
             let address = self.addresses[number % self.addresses.len()];
-            let client = Client::new(self.identity.clone());
-            running.spawn(send(client, address, self.window, requests, self.pause));
+            let client = Client::new(self.client_identity.clone());
+            running.spawn(send_until_window_end(
+                client,
+                address,
+                self.window,
+                requests,
+                self.request_pause,
+            ));
         }
         let mut tally = Tally::default();
         while let Some(seen) = running.join_next().await {
@@ -75,7 +90,7 @@ impl Flood {
     }
 }
 
-async fn send(
+async fn send_until_window_end(
     mut client: Client,
     address: SocketAddr,
     window: Window,

@@ -11,7 +11,7 @@ use hyper::client::conn::http1::SendRequest;
 use hyper::header::HOST;
 
 use super::tally::Tally;
-use crate::http_client::{CLIENT_HEADER, HttpResponse, TIMEOUT, connect, read};
+use crate::http_client::{CLIENT_IDENTITY_HEADER, HttpResponse, TIMEOUT, connect, read_response};
 use crate::{Cluster, Node};
 
 /// A client with its own identity. It keeps one connection to each node and sends one request at a time, so every request
@@ -48,7 +48,7 @@ impl Client {
     /// # Panics
     /// No response arrives. A 429 or 502 counts as a response.
     pub async fn get(&mut self, node: &Node) -> HttpResponse {
-        self.try_get(node.listen()).await.unwrap_or_else(|error| {
+        self.try_get(node.proxy_address()).await.unwrap_or_else(|error| {
             panic!(
                 "client {} got no answer from node {}: {error:#}",
                 self.identity,
@@ -61,7 +61,7 @@ impl Client {
     ///
     /// # Panics
     /// A request gets no response.
-    pub async fn round_robin(&mut self, nodes: &[Node], count: usize) -> Tally {
+    pub async fn send_round_robin(&mut self, nodes: &[Node], count: usize) -> Tally {
         let mut tally = Tally::default();
         for index in 0..count {
             tally.record(&self.get(&nodes[index % nodes.len()]).await);
@@ -69,16 +69,21 @@ impl Client {
         tally
     }
 
-    /// Like [`Client::round_robin`], but waits after each request until every node of `cluster` has counted it. The admitted
+    /// Like [`Client::send_round_robin`], but waits after each request until every node of `cluster` has counted it. The admitted
     /// count then does not depend on thread scheduling.
     ///
     /// # Panics
     /// A request gets no response, or is not replicated to some node.
-    pub async fn synced_round_robin(&mut self, cluster: &Cluster, nodes: &[Node], count: usize) -> Tally {
+    pub async fn send_round_robin_awaiting_replication(
+        &mut self,
+        cluster: &Cluster,
+        nodes: &[Node],
+        count: usize,
+    ) -> Tally {
         let mut tally = Tally::default();
         for index in 0..count {
             tally.record(&self.get(&nodes[index % nodes.len()]).await);
-            cluster.await_count(&self.identity).await;
+            cluster.await_hits_replicated(&self.identity).await;
         }
         tally
     }
@@ -88,7 +93,7 @@ impl Client {
     /// # Errors
     /// The connection was refused, or broke before the whole response was read.
     pub async fn try_get(&mut self, address: SocketAddr) -> anyhow::Result<HttpResponse> {
-        tokio::time::timeout(TIMEOUT, self.exchange(address))
+        tokio::time::timeout(TIMEOUT, self.send_request(address))
             .await
             .unwrap_or_else(|_| Err(anyhow!("no answer within {TIMEOUT:?}")))
     }
@@ -98,23 +103,26 @@ impl Client {
     /// # Errors
     /// The connection was refused.
     pub async fn connect(&mut self, address: SocketAddr) -> anyhow::Result<()> {
-        let sender = self.connection(address).await?;
+        let sender = self.take_or_open_connection(address).await?;
         self.connections.insert(address, sender);
         Ok(())
     }
 
-    async fn exchange(&mut self, address: SocketAddr) -> anyhow::Result<HttpResponse> {
+    async fn send_request(&mut self, address: SocketAddr) -> anyhow::Result<HttpResponse> {
         let request = Request::get("/")
             .header(HOST, "app.example")
-            .header(CLIENT_HEADER, &self.identity)
+            .header(CLIENT_IDENTITY_HEADER, &self.identity)
             .body(Empty::new())?;
-        let mut sender = self.connection(address).await?;
-        let response = read(sender.send_request(request).await.context("sending")?).await?;
+        let mut sender = self.take_or_open_connection(address).await?;
+        let response = read_response(sender.send_request(request).await.context("sending")?).await?;
         self.connections.insert(address, sender);
         Ok(response)
     }
 
-    async fn connection(&mut self, address: SocketAddr) -> anyhow::Result<SendRequest<Empty<Bytes>>> {
+    async fn take_or_open_connection(
+        &mut self,
+        address: SocketAddr,
+    ) -> anyhow::Result<SendRequest<Empty<Bytes>>> {
         if let Some(mut idle) = self.connections.remove(&address)
             && idle.ready().await.is_ok()
         {

@@ -35,8 +35,8 @@ pub struct Endpoints {
 
 #[derive(Debug)]
 struct Endpoint {
-    listen: SocketAddr,
-    admin: SocketAddr,
+    proxy_address: SocketAddr,
+    admin_address: SocketAddr,
     is_ready: AtomicBool,
 }
 
@@ -45,8 +45,8 @@ impl Endpoints {
     #[must_use]
     pub fn always_ready(addresses: &[SocketAddr]) -> Arc<Self> {
         let endpoint = |address: &SocketAddr| Endpoint {
-            listen: *address,
-            admin: *address,
+            proxy_address: *address,
+            admin_address: *address,
             is_ready: AtomicBool::new(true),
         };
         Arc::new(Self {
@@ -61,8 +61,8 @@ impl LoadBalancer {
     #[must_use]
     pub fn new(nodes: &[Node]) -> Self {
         let endpoint = |node: &Node| Endpoint {
-            listen: node.listen(),
-            admin: node.admin(),
+            proxy_address: node.proxy_address(),
+            admin_address: node.admin_address(),
             is_ready: AtomicBool::new(node.is_started()),
         };
         let endpoints = Arc::new(Endpoints {
@@ -72,7 +72,7 @@ impl LoadBalancer {
         let mut probes = JoinSet::new();
         for index in 0..nodes.len() {
             let endpoints = Arc::clone(&endpoints);
-            probes.spawn(async move { endpoints.all[index].probe().await });
+            probes.spawn(async move { endpoints.all[index].probe_readiness().await });
         }
         Self {
             endpoints,
@@ -112,16 +112,16 @@ impl Endpoints {
         let start = self.next_index.fetch_add(1, Relaxed);
         let from = (0..self.all.len()).map(|step| &self.all[(start + step) % self.all.len()]);
         let mut ready = from.filter(|endpoint| endpoint.is_ready.load(Relaxed));
-        ready.next().expect("some node is ready").listen
+        ready.next().expect("some node is ready").proxy_address
     }
 }
 
 impl Endpoint {
-    async fn probe(&self) {
+    async fn probe_readiness(&self) {
         loop {
-            match fetch(self.admin, "/readyz").await {
+            match fetch(self.admin_address, "/readyz").await {
                 Ok(response) => self.is_ready.store(response.status == StatusCode::OK, Relaxed),
-                Err(error) if is_refused(&error) => self.is_ready.store(false, Relaxed),
+                Err(error) if is_connection_refused(&error) => self.is_ready.store(false, Relaxed),
                 // A node closes a connection that sends no request within a second. If the test was that slow, the error says
                 // nothing about the node.
                 Err(_) => {}
@@ -132,7 +132,7 @@ impl Endpoint {
 }
 
 /// Returns whether `error` is a refused connection.
-fn is_refused(error: &anyhow::Error) -> bool {
+fn is_connection_refused(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<std::io::Error>();
     error.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }

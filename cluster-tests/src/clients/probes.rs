@@ -7,13 +7,13 @@ use tokio::time::timeout;
 use super::raw_connection::{RawConnection, WEBSOCKET_HEADERS};
 use crate::DEADLINE;
 
-/// The YAML fields of a rule for [`ban`]. Only a ban denies a request without a cost, so [`is_banned`] cannot cause a ban.
+/// The YAML fields of a rule for [`trigger_ban`]. Only a ban denies a request without a cost, so [`is_banned`] cannot cause a ban.
 pub const BAN_RULE: &str =
     "windows: 1000000/year, hits: {request_header: x-cost}, ban: {after: 1/year, for: 24h}";
 
 /// Returns a configuration with a route and a per-client rule for each pair of a name and extra YAML fields.
 #[must_use]
-pub fn configuration(rules: &[(&str, &str)]) -> String {
+pub fn config_yaml_with_rules(rules: &[(&str, &str)]) -> String {
     let (routes, rules): (String, String) = rules
         .iter()
         .map(|(name, keys)| route_and_rule_yaml(name, keys))
@@ -33,7 +33,7 @@ pub(crate) fn route_and_rule_yaml(name: &str, keys: &str) -> (String, String) {
 ///
 /// # Errors
 /// There is no response.
-pub async fn request(
+pub async fn send_request(
     node: SocketAddr,
     route: &str,
     identity: &str,
@@ -53,7 +53,7 @@ pub async fn request(
 ///
 /// # Errors
 /// A request is neither upgraded nor denied.
-pub async fn take_slots(
+pub async fn take_concurrency_slots(
     nodes: &[SocketAddr],
     route: &str,
     identity: &str,
@@ -61,7 +61,7 @@ pub async fn take_slots(
 ) -> Result<Vec<RawConnection>, String> {
     let mut sockets = Vec::new();
     for &node in nodes.iter().cycle().take(attempts) {
-        match request(node, route, identity, WEBSOCKET_HEADERS).await? {
+        match send_request(node, route, identity, WEBSOCKET_HEADERS).await? {
             (101, socket) => sockets.push(socket),
             (429, _) => {}
             (status, _) => return Err(format!("/{route} at {node}: status {status}")),
@@ -80,7 +80,7 @@ pub async fn take_exact_slots(
     identity: &str,
     expected: usize,
 ) -> Result<Vec<RawConnection>, String> {
-    let sockets = take_slots(nodes, route, identity, expected + nodes.len()).await?;
+    let sockets = take_concurrency_slots(nodes, route, identity, expected + nodes.len()).await?;
     if sockets.len() == expected {
         Ok(sockets)
     } else {
@@ -92,8 +92,8 @@ pub async fn take_exact_slots(
 ///
 /// # Errors
 /// The request that exceeds the limit is not denied.
-pub async fn ban(node: SocketAddr, route: &str, identity: &str) -> Result<(), String> {
-    match request(node, route, identity, "x-cost: 1000000\r\n").await? {
+pub async fn trigger_ban(node: SocketAddr, route: &str, identity: &str) -> Result<(), String> {
+    match send_request(node, route, identity, "x-cost: 1000000\r\n").await? {
         (429, _) => Ok(()),
         (status, _) => Err(format!("/{route} at {node}: status {status} over the limit")),
     }
@@ -104,7 +104,7 @@ pub async fn ban(node: SocketAddr, route: &str, identity: &str) -> Result<(), St
 /// # Errors
 /// The request is neither admitted nor denied.
 pub async fn is_banned(node: SocketAddr, route: &str, identity: &str) -> Result<bool, String> {
-    match request(node, route, identity, "").await? {
+    match send_request(node, route, identity, "").await? {
         (status @ (200 | 429), _) => Ok(status == 429),
         (status, _) => Err(format!("/{route} at {node}: status {status}")),
     }

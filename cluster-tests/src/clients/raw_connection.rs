@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
-use crate::http_client::CLIENT_HEADER;
+use crate::http_client::CLIENT_IDENTITY_HEADER;
 
 /// The header lines of a WebSocket handshake.
 pub const WEBSOCKET_HEADERS: &str = "connection: upgrade\r\nupgrade: websocket\r\n";
@@ -32,7 +32,7 @@ impl RawConnection {
     /// The connection is broken.
     pub async fn send(&mut self, route: &str, identity: &str, headers: &str) -> io::Result<()> {
         let request = format!(
-            "GET /{route} HTTP/1.1\r\nhost: app.example\r\n{CLIENT_HEADER}: {identity}\r\n{headers}\r\n"
+            "GET /{route} HTTP/1.1\r\nhost: app.example\r\n{CLIENT_IDENTITY_HEADER}: {identity}\r\n{headers}\r\n"
         );
         self.0.write_all(request.as_bytes()).await
     }

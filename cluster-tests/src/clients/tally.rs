@@ -21,9 +21,9 @@ pub struct WindowCount {
 /// The responses that a client received, counted by window.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
-    windows: BTreeMap<u64, WindowCount>,
+    counts_by_window_start: BTreeMap<u64, WindowCount>,
     unexpected_statuses: Vec<StatusCode>,
-    unanswered: u64,
+    unanswered_count: u64,
 }
 
 impl Tally {
@@ -36,8 +36,10 @@ impl Tally {
             self.unexpected_statuses.push(response.status);
             return;
         }
-        let window = response.window().expect("a limited response names its window");
-        let count = self.windows.entry(window).or_default();
+        let window = response
+            .window_start_ms()
+            .expect("a limited response names its window");
+        let count = self.counts_by_window_start.entry(window).or_default();
         if response.status == StatusCode::OK {
             count.admitted += 1;
         } else {
@@ -47,29 +49,29 @@ impl Tally {
 
     /// Counts a request that got no response. It may have been admitted.
     pub fn record_unanswered(&mut self) {
-        self.unanswered += 1;
+        self.unanswered_count += 1;
     }
 
     /// Adds the counts of another client.
     pub fn add(&mut self, other: Self) {
-        for (window, count) in other.windows {
-            let sum = self.windows.entry(window).or_default();
+        for (window, count) in other.counts_by_window_start {
+            let sum = self.counts_by_window_start.entry(window).or_default();
             *sum = [*sum, count].into_iter().sum();
         }
         self.unexpected_statuses.extend(other.unexpected_statuses);
-        self.unanswered += other.unanswered;
+        self.unanswered_count += other.unanswered_count;
     }
 
     /// Returns the counts by window start, in Unix milliseconds.
     #[must_use]
-    pub fn windows(&self) -> &BTreeMap<u64, WindowCount> {
-        &self.windows
+    pub fn counts_by_window_start(&self) -> &BTreeMap<u64, WindowCount> {
+        &self.counts_by_window_start
     }
 
     /// Returns the number of requests that got no response.
     #[must_use]
-    pub fn unanswered(&self) -> u64 {
-        self.unanswered
+    pub fn unanswered_count(&self) -> u64 {
+        self.unanswered_count
     }
 
     /// Returns the statuses that were neither 200 nor 429.
@@ -84,7 +86,7 @@ impl Tally {
     /// The tally does not have exactly one window, or has statuses other than 200 and 429, so the number would mislead.
     #[must_use]
     pub fn admitted(&self) -> u64 {
-        self.single_window().admitted
+        self.only_window_count().admitted
     }
 
     /// Returns the number of denied requests in the only window of this tally.
@@ -93,22 +95,22 @@ impl Tally {
     /// Under the same conditions as [`Tally::admitted`].
     #[must_use]
     pub fn denied(&self) -> u64 {
-        self.single_window().denied
+        self.only_window_count().denied
     }
 
-    fn single_window(&self) -> WindowCount {
+    fn only_window_count(&self) -> WindowCount {
         assert!(
             self.unexpected_statuses.is_empty(),
             "unexpected statuses: {:?}",
             self.unexpected_statuses
         );
         assert_eq!(
-            self.windows.len(),
+            self.counts_by_window_start.len(),
             1,
             "spans other than one window: {:?}",
-            self.windows
+            self.counts_by_window_start
         );
-        self.windows.values().copied().sum()
+        self.counts_by_window_start.values().copied().sum()
     }
 }
 

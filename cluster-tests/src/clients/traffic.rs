@@ -17,12 +17,12 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::load_balancer::Endpoints;
-use crate::http_client::CLIENT_HEADER;
+use crate::http_client::CLIENT_IDENTITY_HEADER;
 
 /// The pause between two requests of a client, long enough that a debug build has time for its other work.
 const REQUEST_PAUSE: Duration = Duration::from_millis(5);
 /// The maximum wait for a response.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of connections on which a client tries to send one request.
 const SEND_ATTEMPTS_MAX: usize = 10;
 
@@ -45,22 +45,22 @@ impl ClientKind {
 /// The request and connection counts of the clients of one kind.
 #[derive(Debug, Default)]
 pub struct ClientStats {
-    answered: AtomicU64,
-    connections: AtomicU64,
+    answered_count: AtomicU64,
+    opened_connection_count: AtomicU64,
     unsent_requests: AtomicU64,
 }
 
 impl ClientStats {
     /// Returns the number of requests that were answered with 200.
     #[must_use]
-    pub fn answered(&self) -> u64 {
-        self.answered.load(Relaxed)
+    pub fn answered_count(&self) -> u64 {
+        self.answered_count.load(Relaxed)
     }
 
     /// Returns the number of connections opened.
     #[must_use]
-    pub fn connections(&self) -> u64 {
-        self.connections.load(Relaxed)
+    pub fn opened_connection_count(&self) -> u64 {
+        self.opened_connection_count.load(Relaxed)
     }
 
     /// Returns how often a connection closed before any byte of a request was written. No server can have received such a
@@ -82,7 +82,7 @@ pub struct Traffic {
 
 impl Traffic {
     /// The identity that all the clients are counted as.
-    pub const IDENTITY: &str = "traffic";
+    pub const CLIENT_IDENTITY: &str = "traffic";
 
     /// Starts `per_kind` clients of each kind.
     #[must_use]
@@ -108,8 +108,8 @@ impl Traffic {
 
     /// Returns the number of requests answered so far.
     #[must_use]
-    pub fn answered(&self) -> u64 {
-        self.stats.iter().map(|stats| stats.answered()).sum()
+    pub fn answered_count(&self) -> u64 {
+        self.stats.iter().map(|stats| stats.answered_count()).sum()
     }
 
     /// Asserts that all clients are still running.
@@ -127,8 +127,8 @@ impl Traffic {
     /// # Panics
     /// A request fails.
     pub async fn await_more_responses(&mut self, requests: u64) {
-        let enough = self.answered() + requests;
-        while self.answered() < enough {
+        let enough = self.answered_count() + requests;
+        while self.answered_count() < enough {
             self.assert_no_failure();
             tokio::time::sleep(REQUEST_PAUSE).await;
         }
@@ -139,7 +139,7 @@ impl Traffic {
     /// # Panics
     /// A request fails.
     pub async fn await_total_responses(&mut self, per_kind: u64) {
-        while self.stats.iter().any(|stats| stats.answered() < per_kind) {
+        while self.stats.iter().any(|stats| stats.answered_count() < per_kind) {
             self.assert_no_failure();
             tokio::time::sleep(REQUEST_PAUSE).await;
         }
@@ -211,25 +211,25 @@ struct Client {
 impl Client {
     async fn run(mut self, is_stopped: Arc<AtomicBool>) -> anyhow::Result<()> {
         while !is_stopped.load(Relaxed) {
-            let exchange = tokio::time::timeout(TIMEOUT, self.exchange()).await;
+            let exchange = tokio::time::timeout(REQUEST_TIMEOUT, self.send_request()).await;
             exchange
                 .context("no answer in time")
                 .flatten()
                 .with_context(|| format!("{:?}", self.kind))?;
-            self.stats.answered.fetch_add(1, Relaxed);
+            self.stats.answered_count.fetch_add(1, Relaxed);
             tokio::time::sleep(REQUEST_PAUSE).await;
         }
         Ok(())
     }
 
     /// Sends one request and reads the whole response, which must be a 200.
-    async fn exchange(&mut self) -> anyhow::Result<()> {
+    async fn send_request(&mut self) -> anyhow::Result<()> {
         let mut request = Request::get("http://app.example/")
-            .header(CLIENT_HEADER, Traffic::IDENTITY)
+            .header(CLIENT_IDENTITY_HEADER, Traffic::CLIENT_IDENTITY)
             .header("host", "app.example")
             .body(Empty::new())?;
         for _ in 0..SEND_ATTEMPTS_MAX {
-            let mut connection = self.connection().await?;
+            let mut connection = self.take_or_open_connection().await?;
             let response = match connection.send(request).await {
                 Ok(response) => response,
                 Err(mut error) => match error.take_message() {
@@ -254,13 +254,13 @@ impl Client {
         bail!("{SEND_ATTEMPTS_MAX} connections took no request")
     }
 
-    async fn connection(&mut self) -> anyhow::Result<Connection> {
+    async fn take_or_open_connection(&mut self) -> anyhow::Result<Connection> {
         if let Some(mut idle) = self.idle_connection.take()
             && idle.is_open().await
         {
             return Ok(idle);
         }
-        self.stats.connections.fetch_add(1, Relaxed);
+        self.stats.opened_connection_count.fetch_add(1, Relaxed);
         Connection::open(self.kind, self.endpoints.next()).await
     }
 }

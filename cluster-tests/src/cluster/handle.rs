@@ -29,7 +29,7 @@ pub struct Cluster {
     pub(crate) directory: TempDir,
     pub(crate) network: Option<Network>,
     /// The key hash of each client, by identity.
-    pub(crate) key_hashes: Mutex<HashMap<String, Value>>,
+    pub(crate) key_hashes_by_identity: Mutex<HashMap<String, Value>>,
 }
 
 impl Cluster {
@@ -44,13 +44,13 @@ impl Cluster {
     /// Returns a builder for three nodes that run `yaml`, a declarative Kong configuration. The cluster's upstream replaces its
     /// server `127.0.0.1:9000`.
     #[must_use]
-    pub fn with_kong(yaml: &str) -> ClusterBuilder {
-        ClusterBuilder::with_kong(yaml)
+    pub fn with_kong_config(yaml: &str) -> ClusterBuilder {
+        ClusterBuilder::with_kong_config(yaml)
     }
 
     /// Overwrites the Kong configuration file with `yaml`.
-    pub fn configure_kong(&self, yaml: &str) {
-        ClusterBuilder::write_kong(yaml, self.directory.path(), &self.upstream);
+    pub fn write_kong_config(&self, yaml: &str) {
+        ClusterBuilder::write_kong_config(yaml, self.directory.path(), &self.upstream);
     }
 
     /// Returns the network of the hosts that the nodes run on.
@@ -72,7 +72,7 @@ impl Cluster {
     /// Returns the gossip proxy between the nodes.
     ///
     /// # Panics
-    /// The cluster was built without [`ClusterBuilder::with_proxy`].
+    /// The cluster was built without [`ClusterBuilder::with_gossip_proxy`].
     #[must_use]
     pub fn proxy(&self) -> &GossipProxy {
         self.proxy.as_ref().expect("a wired cluster")
@@ -82,7 +82,7 @@ impl Cluster {
     ///
     /// # Panics
     /// The cluster was started without a configuration file, or its directory is not writable.
-    pub fn configure(&self, yaml: &str) {
+    pub fn write_config(&self, yaml: &str) {
         let file = self.directory.path().join(builder::CONFIG_FILE);
         let previous = std::fs::read(&file).expect("the file can be read");
         assert!(!previous.is_empty(), "the nodes have no configuration file");
@@ -91,8 +91,8 @@ impl Cluster {
 
     /// Returns the listen address of each node.
     #[must_use]
-    pub fn addresses(&self) -> Vec<SocketAddr> {
-        self.nodes.iter().map(Node::listen).collect()
+    pub fn proxy_addresses(&self) -> Vec<SocketAddr> {
+        self.nodes.iter().map(Node::proxy_address).collect()
     }
 
     /// Starts one more node, with the flags of the others, and does not wait for it.
@@ -108,7 +108,7 @@ impl Cluster {
     ///
     /// # Panics
     /// The node cannot be started.
-    pub fn add_node_with(&mut self, args: &[&str]) -> &mut Node {
+    pub fn add_node_with_args(&mut self, args: &[&str]) -> &mut Node {
         self.start_node(args.iter().map(|&arg| arg.to_owned()).collect())
     }
 
@@ -116,13 +116,13 @@ impl Cluster {
     ///
     /// # Panics
     /// The wait exceeds [`DEADLINE`].
-    pub async fn await_count(&self, identity: &str) {
-        let admitted = self.upstream.count(identity);
+    pub async fn await_hits_replicated(&self, identity: &str) {
+        let admitted = self.upstream.request_count(identity);
         let what = format!("every node knows the {admitted} hits of {identity}");
         wait_until(&what, DEADLINE, async || {
             let mut views = Vec::new();
             for node in self.nodes.iter().filter(|node| node.is_started()) {
-                views.push(node.json("/v1/limits?limit=1000").await?);
+                views.push(node.fetch_admin_json("/v1/limits?limit=1000").await?);
             }
             let limits = || {
                 views
@@ -130,7 +130,10 @@ impl Cluster {
                     .flat_map(|view| view["limits"].as_array().into_iter().flatten())
             };
             // A node that first learned of a client through gossip knows only its hash.
-            let mut keys = self.key_hashes.lock().expect("no holder of this lock panics");
+            let mut keys = self
+                .key_hashes_by_identity
+                .lock()
+                .expect("no holder of this lock panics");
             if let Some(named) = limits().find(|limit| limit["name"] == identity) {
                 keys.insert(identity.to_owned(), named["key"].clone());
             }
@@ -173,11 +176,11 @@ impl Cluster {
         loop {
             let mut missing = Vec::new();
             for node in self.nodes.iter().filter(|node| node.is_started()) {
-                if let Err(why) = node.check_has_share(window).await {
+                if let Err(why) = node.check_has_token_share(window).await {
                     missing.push(format!("{}: {why}", node.id()));
                 }
             }
-            if missing.is_empty() || window.remaining_ms() < window.length / 2 {
+            if missing.is_empty() || window.remaining_ms() < window.length_ms / 2 {
                 return missing;
             }
             sleep(POLL_INTERVAL).await;
@@ -188,7 +191,7 @@ impl Cluster {
         let builder = self.builder.clone().replace_args(args);
         let index = self.nodes.len();
         let (directory, network) = (self.directory.path(), self.network.as_ref());
-        let node = builder.node(index, directory, &self.upstream, self.proxy.as_mut(), network);
+        let node = builder.build_node(index, directory, &self.upstream, self.proxy.as_mut(), network);
         self.nodes.push(node.with_args(seed_flags(&self.nodes)));
         let node = self.nodes.last_mut().expect("a node was just added");
         node.start();
@@ -199,10 +202,10 @@ impl Cluster {
     ///
     /// # Panics
     /// A node does not answer.
-    pub async fn metric(&self, name: &str, label: &str) -> f64 {
+    pub async fn metric_sum(&self, name: &str, label: &str) -> f64 {
         let mut sum = 0.0;
         for node in &self.nodes {
-            sum += node.metric(name, label).await.expect("/metrics answers");
+            sum += node.fetch_metric(name, label).await.expect("/metrics answers");
         }
         sum
     }
@@ -235,7 +238,7 @@ pub async fn await_peers(node: &Node, others: &[impl AsRef<str>]) {
     let expected: Vec<&str> = others.iter().map(AsRef::as_ref).collect();
     let what = format!("node {} sees {expected:?}", node.id());
     wait_until(&what, DEADLINE, async || {
-        let live = node.peers("live").await?;
+        let live = node.peer_ids_in_state("live").await?;
         if live == expected {
             Ok(())
         } else {

@@ -19,13 +19,13 @@ impl Cluster {
     ) {
         let (end, mut passed) = (Instant::now() + DEADLINE, 0);
         for number in 0.. {
-            let before = self.lease_timeouts().await;
+            let before = self.lease_timeout_count().await;
             match trial(&format!("{name} {number}")).await {
                 Ok(()) if passed + 1 >= count => return,
                 Ok(()) => passed += 1,
                 Err(result) => {
                     assert!(
-                        self.lease_timeouts().await > before,
+                        self.lease_timeout_count().await > before,
                         "{name}, trial {number}: {result}, and no node reported a cause"
                     );
                     assert!(
@@ -37,10 +37,10 @@ impl Cluster {
         }
     }
 
-    async fn lease_timeouts(&self) -> u64 {
+    async fn lease_timeout_count(&self) -> u64 {
         let mut sum = 0;
         for node in self.nodes.iter().filter(|node| node.is_started()) {
-            sum += admin::lease_timeouts(node.admin())
+            sum += admin::fetch_lease_timeout_count(node.admin_address())
                 .await
                 .expect("/metrics answers");
         }

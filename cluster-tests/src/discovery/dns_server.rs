@@ -16,13 +16,13 @@ use crate::host::network::Network;
 use crate::prerequisite::Prerequisite;
 use crate::{DEADLINE, wait_until};
 
-/// The search path for tools, independent of the `TOOL_PATH` of the calling shell.
-const TOOL_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
+/// The search path for tools, independent of the `TOOL_SEARCH_PATH` of the calling shell.
+const TOOL_SEARCH_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The DNS zone, which Kubernetes calls the cluster domain.
 const ZONE: &str = "cluster.local";
 /// The TTL of positive and negative responses, in seconds. It outlasts any test, so a resolver that honors it sees no change.
-const TTL: u32 = 3_600;
+const RECORD_TTL_SECS: u32 = 3_600;
 
 /// The address of the DNS cache.
 const CACHE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 2);
@@ -39,21 +39,24 @@ pub struct NameServer {
 
 impl NameServer {
     /// The namespace of the pods, for the search domains.
-    pub const NAMESPACE: &str = "ns";
+    pub const KUBERNETES_NAMESPACE: &str = "ns";
 
     /// Starts a server with an empty zone on `network`, and waits until it responds.
     ///
     /// # Panics
     /// Knot is not installed, or does not start.
     pub async fn start(network: &Network) -> Self {
-        Prerequisite::DnsServer.assert_declared();
+        Prerequisite::DnsServer.assert_required_by_test();
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let config = directory.path().join("knot.conf");
-        fs::write(&config, configuration(directory.path(), network.test_address()))
-            .expect("the temporary directory is writable");
+        fs::write(
+            &config,
+            knot_config(directory.path(), network.test_process_address()),
+        )
+        .expect("the temporary directory is writable");
         // With the root zone, the server reports that no other name exists, like the upstream servers of CoreDNS.
         for (file, origin) in [("cluster.zone", ZONE), ("root.zone", "")] {
-            fs::write(directory.path().join(file), zone(origin))
+            fs::write(directory.path().join(file), zone_file_text(origin))
                 .expect("the temporary directory is writable");
         }
         let log =
@@ -61,7 +64,7 @@ impl NameServer {
         let process = Command::new("knotd")
             .arg("--config")
             .arg(&config)
-            .env("PATH", TOOL_PATH)
+            .env("PATH", TOOL_SEARCH_PATH)
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a file handle can be cloned"))
             .stderr(log)
@@ -69,7 +72,7 @@ impl NameServer {
             .unwrap_or_else(|error| panic!("knotd: {error} ({INSTALL_HINT})"));
         let mut server = Self {
             process,
-            address: network.test_address(),
+            address: network.test_process_address(),
             cache: None,
             directory,
         };
@@ -77,9 +80,11 @@ impl NameServer {
         server.write_resolv_conf();
         wait_until("the name server answers", DEADLINE, async || {
             if let Ok(Some(status)) = server.process.try_wait() {
-                panic!("knotd ended with {status}:\n{}", server.log());
+                panic!("knotd ended with {status}:\n{}", server.read_log());
             }
-            server.try_update("").map_err(|error| error.trim().to_owned())
+            server
+                .try_update_zone("")
+                .map_err(|error| error.trim().to_owned())
         })
         .await;
         server
@@ -88,7 +93,7 @@ impl NameServer {
     /// Makes the hosts query a cache that keeps every response for 30 seconds, as CoreDNS does in many clusters. The hosts must
     /// have IPv4 addresses.
     pub async fn add_cache(&mut self, network: &Network) {
-        network.add_test_address(CACHE_ADDRESS);
+        network.add_test_process_address(CACHE_ADDRESS);
         let (cache, server) = ((CACHE_ADDRESS, 53).into(), (self.address, 53).into());
         self.cache = Some(DnsCache::start(cache, server).await);
         self.write_resolv_conf();
@@ -103,7 +108,7 @@ impl NameServer {
     /// Writes the `resolv.conf` of a Kubernetes pod for all hosts.
     pub fn write_resolv_conf(&self) {
         let server = self.cache.as_ref().map_or(self.address, |_| CACHE_ADDRESS.into());
-        let namespace = Self::NAMESPACE;
+        let namespace = Self::KUBERNETES_NAMESPACE;
         self.replace_resolv_conf(Some(&format!(
             "search {namespace}.svc.{ZONE} svc.{ZONE} {ZONE}\nnameserver {server}\noptions ndots:5\n"
         )));
@@ -151,9 +156,9 @@ impl NameServer {
         let mut commands = format!("del {name}\n");
         for address in addresses {
             let kind = if address.is_ipv4() { "A" } else { "AAAA" };
-            commands += &format!("add {name} {TTL} {kind} {address}\n");
+            commands += &format!("add {name} {RECORD_TTL_SECS} {kind} {address}\n");
         }
-        self.update(&commands);
+        self.update_zone(&commands);
     }
 
     /// Publishes `targets` as SRV records of `service`, each with its own host name and one address, and also as address
@@ -167,11 +172,17 @@ impl NameServer {
         for (index, target) in targets.iter().enumerate() {
             let host = format!("pod-{index}.{name}");
             let kind = if target.is_ipv4() { "A" } else { "AAAA" };
-            commands += &format!("del {host}\nadd {host} {TTL} {kind} {}\n", target.ip());
-            commands += &format!("add {name} {TTL} SRV 0 100 {} {host}\n", target.port());
-            commands += &format!("add {name} {TTL} {kind} {}\n", target.ip());
+            commands += &format!(
+                "del {host}\nadd {host} {RECORD_TTL_SECS} {kind} {}\n",
+                target.ip()
+            );
+            commands += &format!(
+                "add {name} {RECORD_TTL_SECS} SRV 0 100 {} {host}\n",
+                target.port()
+            );
+            commands += &format!("add {name} {RECORD_TTL_SECS} {kind} {}\n", target.ip());
         }
-        self.update(&commands);
+        self.update_zone(&commands);
     }
 
     /// Makes the name of `service` exist without an address, like a Service without pods in some clusters.
@@ -180,27 +191,27 @@ impl NameServer {
     /// The server rejects the update.
     pub fn publish_empty(&self, service: &str) {
         let name = fqdn(service);
-        self.update(&format!("del {name}\nadd {name} {TTL} TXT empty\n"));
+        self.update_zone(&format!("del {name}\nadd {name} {RECORD_TTL_SECS} TXT empty\n"));
     }
 
-    fn update(&self, commands: &str) {
-        if let Err(error) = self.try_update(commands) {
-            panic!("knsupdate refused: {error}\n{commands}\n{}", self.log());
+    fn update_zone(&self, commands: &str) {
+        if let Err(error) = self.try_update_zone(commands) {
+            panic!("knsupdate refused: {error}\n{commands}\n{}", self.read_log());
         }
     }
 
     /// Sends `commands` as one dynamic update (RFC 2136).
-    fn try_update(&self, commands: &str) -> Result<(), String> {
+    fn try_update_zone(&self, commands: &str) -> Result<(), String> {
         let server = self.address;
         let send = if commands.is_empty() {
             // A dummy update, to distinguish a server that is still starting from one that rejects updates.
-            format!("add alive.{ZONE}. {TTL} TXT yes\nsend\n")
+            format!("add alive.{ZONE}. {RECORD_TTL_SECS} TXT yes\nsend\n")
         } else {
             format!("{commands}send\n")
         };
         let mut update = Command::new("knsupdate")
             .args(["-t", "2", "-r", "0"])
-            .env("PATH", TOOL_PATH)
+            .env("PATH", TOOL_SEARCH_PATH)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -220,7 +231,7 @@ impl NameServer {
         }
     }
 
-    fn log(&self) -> String {
+    fn read_log(&self) -> String {
         fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
     }
 }
@@ -236,10 +247,10 @@ impl Drop for NameServer {
 const INSTALL_HINT: &str = "on Debian: apt-get install knot knot-dnsutils";
 
 fn fqdn(service: &str) -> String {
-    format!("{service}.{}.svc.{ZONE}.", NameServer::NAMESPACE)
+    format!("{service}.{}.svc.{ZONE}.", NameServer::KUBERNETES_NAMESPACE)
 }
 
-fn configuration(directory: &Path, server: IpAddr) -> String {
+fn knot_config(directory: &Path, server: IpAddr) -> String {
     let directory = directory.display();
     format!(
         "server:\n    rundir: {directory}\n    listen: {server}@53\n    udp-workers: 1\n    tcp-workers: 1\n\
@@ -251,9 +262,9 @@ fn configuration(directory: &Path, server: IpAddr) -> String {
     )
 }
 
-fn zone(origin: &str) -> String {
+fn zone_file_text(origin: &str) -> String {
     format!(
-        "$ORIGIN {origin}.\n$TTL {TTL}\n@ SOA ns.dns hostmaster 1 7200 1800 86400 {TTL}\n@ NS ns.dns\n\
+        "$ORIGIN {origin}.\n$TTL {RECORD_TTL_SECS}\n@ SOA ns.dns hostmaster 1 7200 1800 86400 {RECORD_TTL_SECS}\n@ NS ns.dns\n\
          ns.dns A {}\n",
         Network::BRIDGE_IPV4
     )

@@ -18,13 +18,13 @@ use crate::http_client::ADMIN_TOKEN;
 use crate::{DEADLINE, Node, Upstream, binary, wait_until};
 
 /// The name of the pods' headless Service.
-pub const SERVICE: &str = "weir-peers";
+pub const HEADLESS_SERVICE_NAME: &str = "weir-peers";
 
 /// A set of pods, each on its own host, that can be started and stopped individually.
 #[derive(Debug)]
 pub struct Pods {
     /// The pods by host index. Each runs only after the scenario starts it.
-    pub all: Vec<Node>,
+    pub nodes: Vec<Node>,
     /// The upstream that the pods forward to.
     pub upstream: Arc<Upstream>,
     /// The DNS server that lists the pods.
@@ -48,11 +48,11 @@ pub enum IpFamily {
 #[derive(Clone, Copy, Debug)]
 pub struct PodSettings {
     /// The hits per window for every client except [`Traffic`], which has no limit.
-    pub limit: u64,
+    pub hit_limit: u64,
     /// The length of a window, such as `year`.
-    pub period: &'static str,
+    pub limit_period: &'static str,
     /// The sync mode.
-    pub mode: &'static str,
+    pub sync_mode: &'static str,
     /// The listen address for gossip.
     pub gossip_listen: &'static str,
     /// The gossip port that is configured with the DNS name of the Service.
@@ -66,9 +66,9 @@ pub struct PodSettings {
 impl Default for PodSettings {
     fn default() -> Self {
         Self {
-            limit: 1_000,
-            period: "year",
-            mode: "gossip",
+            hit_limit: 1_000,
+            limit_period: "year",
+            sync_mode: "gossip",
             gossip_listen: "0.0.0.0:7946",
             gossip_port: 7946,
             upstream_host: None,
@@ -82,7 +82,7 @@ impl Pods {
     ///
     /// # Panics
     /// The network, the name server or the configuration cannot be created.
-    pub async fn prepare(hosts: usize, settings: PodSettings) -> Self {
+    pub async fn create_unstarted(hosts: usize, settings: PodSettings) -> Self {
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let mut network = Network::with_hosts(hosts);
         if settings.ip_family == IpFamily::Ipv6 {
@@ -90,18 +90,19 @@ impl Pods {
         }
         let dns = NameServer::start(&network).await;
         network.set_etc_dir(&dns.etc_dir());
-        let upstream = Upstream::start_at(network.test_address()).await;
+        let upstream = Upstream::start_at(network.test_process_address()).await;
         let config = directory.path().join("weir.yaml");
-        fs::write(&config, configuration(settings, &upstream)).expect("the temporary directory is writable");
-        let key = gossip_key();
+        fs::write(&config, pod_config_yaml(settings, &upstream))
+            .expect("the temporary directory is writable");
+        let key = generate_gossip_key();
         let pod = |index| {
             let host = network.host(index);
             let mut node = Node::new(&format!("weir-{index}"), directory.path()).in_pod(host);
-            node.set_environment(environment(index, host.address(), &key));
+            node.set_environment(pod_env_vars(index, host.address(), &key));
             node.with_args(["--config".to_owned(), config.display().to_string()])
         };
         Self {
-            all: (0..hosts).map(pod).collect(),
+            nodes: (0..hosts).map(pod).collect(),
             upstream: Arc::new(upstream),
             dns,
             directory,
@@ -117,14 +118,14 @@ impl Pods {
     }
 
     /// Sets the DNS records of the Service to exactly these pods.
-    pub fn publish(&self, pods: impl IntoIterator<Item = usize>) {
+    pub fn publish_in_dns(&self, pods: impl IntoIterator<Item = usize>) {
         let pods: Vec<usize> = pods.into_iter().collect();
-        self.dns.publish(SERVICE, &self.addresses(&pods));
+        self.dns.publish(HEADLESS_SERVICE_NAME, &self.addresses(&pods));
     }
 
     /// Starts the given pods together.
     pub fn start(&mut self, pods: Range<usize>) {
-        self.all[pods].iter_mut().for_each(Node::start);
+        self.nodes[pods].iter_mut().for_each(Node::start);
     }
 
     /// Sends SIGTERM to the given pods together, as Kubernetes does, and waits until all have exited.
@@ -132,7 +133,7 @@ impl Pods {
     /// # Panics
     /// A pod does not exit successfully.
     pub async fn stop(&mut self, pods: Range<usize>) {
-        let pods = &mut self.all[pods];
+        let pods = &mut self.nodes[pods];
         pods.iter().for_each(Node::terminate);
         for pod in pods {
             assert!(pod.await_exit().await.success(), "{} ended in disorder", pod.id());
@@ -144,11 +145,11 @@ impl Pods {
     ///
     /// # Panics
     /// The file does not exist, or lacks a text to replace.
-    pub fn use_example(&mut self, example: &str, replacements: &[(&str, &str)]) {
+    pub fn use_example_config(&mut self, example: &str, replacements: &[(&str, &str)]) {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples");
         let mut yaml = fs::read_to_string(folder.join(example)).expect("the example exists");
         let keys = self.directory.path().join("gossip.key");
-        fs::write(&keys, gossip_key()).expect("the temporary directory is writable");
+        fs::write(&keys, generate_gossip_key()).expect("the temporary directory is writable");
         let keys = keys.display().to_string();
         for (text, by) in replacements
             .iter()
@@ -159,15 +160,15 @@ impl Pods {
         }
         fs::write(self.directory.path().join("weir.yaml"), yaml)
             .expect("the temporary directory is writable");
-        for pod in &mut self.all {
-            pod.change_environment("WEIR_GOSSIP_KEY", None);
-            pod.change_environment("WEIR_ADMIN", Some("0.0.0.0:8001".to_owned()));
+        for pod in &mut self.nodes {
+            pod.set_env_var("WEIR_GOSSIP_KEY", None);
+            pod.set_env_var("WEIR_ADMIN", Some("0.0.0.0:8001".to_owned()));
         }
     }
 
     /// Sets or removes `POD_IP` for the next start of the pod at `index`.
     pub fn set_pod_ip(&mut self, index: usize, ip: Option<IpAddr>) {
-        self.all[index].change_environment("POD_IP", ip.map(|ip| ip.to_string()));
+        self.nodes[index].set_env_var("POD_IP", ip.map(|ip| ip.to_string()));
     }
 
     /// Gives the pod at `index` a different cluster ID and gossip key for its next start.
@@ -175,9 +176,9 @@ impl Pods {
     /// # Panics
     /// The `weir` binary cannot generate a key.
     pub fn move_to_other_cluster(&mut self, index: usize) {
-        let pod = &mut self.all[index];
-        pod.change_environment("WEIR_GOSSIP_KEY", Some(gossip_key()));
-        pod.change_environment("WEIR_CLUSTER_ID", Some("other".to_owned()));
+        let pod = &mut self.nodes[index];
+        pod.set_env_var("WEIR_GOSSIP_KEY", Some(generate_gossip_key()));
+        pod.set_env_var("WEIR_CLUSTER_ID", Some("other".to_owned()));
     }
 
     /// Returns the time from the last start of gossip to the last peer join, according to the pods' logs.
@@ -186,7 +187,7 @@ impl Pods {
     /// No pod has logged a peer join.
     #[must_use]
     pub fn discovery_time(&self) -> Duration {
-        let logs: Vec<String> = self.all.iter().map(Node::log).collect();
+        let logs: Vec<String> = self.nodes.iter().map(Node::read_log).collect();
         let last = |event: &str| {
             let lines = logs.iter().flat_map(|log| log.lines());
             let lines = lines.filter(|line| line.contains(event));
@@ -203,14 +204,16 @@ impl Pods {
     /// The wait exceeds [`DEADLINE`].
     pub async fn await_peers(&self, pods: &[usize], since: Instant) -> Duration {
         for pod in pods {
-            let node = &self.all[*pod];
+            let node = &self.nodes[*pod];
             let others = pods.iter().filter(|other| *other != pod);
-            let mut others: Vec<&str> = others.map(|other| self.all[*other].id()).collect();
+            let mut others: Vec<&str> = others.map(|other| self.nodes[*other].id()).collect();
             others.sort_unstable();
             let what = format!("{} sees {others:?}", node.id());
-            wait_until(&what, DEADLINE, async || match node.peers("live").await? {
-                live if live == others => Ok(()),
-                live => Err(format!("it sees {live:?}")),
+            wait_until(&what, DEADLINE, async || {
+                match node.peer_ids_in_state("live").await? {
+                    live if live == others => Ok(()),
+                    live => Err(format!("it sees {live:?}")),
+                }
             })
             .await;
         }
@@ -218,13 +221,13 @@ impl Pods {
     }
 }
 
-fn gossip_key() -> String {
-    let gossip_key = String::from_utf8(binary::run(&["keygen"]).stdout);
+fn generate_gossip_key() -> String {
+    let gossip_key = String::from_utf8(binary::run_weir(&["keygen"]).stdout);
     gossip_key.expect("a key is text").trim_end().to_owned()
 }
 
 /// Returns the environment variables that the Kubernetes downward API and the Deployment's Secret would set.
-fn environment(index: usize, address: IpAddr, key: &str) -> Vec<(String, String)> {
+fn pod_env_vars(index: usize, address: IpAddr, key: &str) -> Vec<(String, String)> {
     let variables = [
         ("POD_NAME", format!("weir-{index}")),
         ("POD_IP", address.to_string()),
@@ -238,24 +241,24 @@ fn environment(index: usize, address: IpAddr, key: &str) -> Vec<(String, String)
     variables.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-fn configuration(settings: PodSettings, upstream: &Upstream) -> String {
+fn pod_config_yaml(settings: PodSettings, upstream: &Upstream) -> String {
     let PodSettings {
-        limit,
-        period,
-        mode,
+        hit_limit: limit,
+        limit_period: period,
+        sync_mode: mode,
         gossip_listen: gossip,
         gossip_port: port,
         upstream_host,
         ip_family: _,
     } = settings;
-    let (address, traffic) = (upstream.address(), Traffic::IDENTITY);
+    let (address, traffic) = (upstream.address(), Traffic::CLIENT_IDENTITY);
     let upstream = upstream_host.map_or_else(
         || address.to_string(),
         |name| format!("{name}:{}", address.port()),
     );
     format!(
         "listen: '[::]:8000'\nadmin: {{listen: '[::]:8001'}}\n\
-         cluster: {{gossip: '{gossip}', dns: ['{SERVICE}:{port}']}}\n\
+         cluster: {{gossip: '{gossip}', dns: ['{HEADLESS_SERVICE_NAME}:{port}']}}\n\
          sync: {{mode: {mode}, epsilon: 0}}\n\
          bounded: {{skew: 500ms}}\n\
          proxy: {{workers: 1, drain_delay: 2500ms, debug_headers: true}}\n\

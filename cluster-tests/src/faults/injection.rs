@@ -14,7 +14,7 @@ use crate::host::clock::SettableClock;
 use crate::{Cluster, Node};
 
 /// The number of connections opened to use up the remaining file descriptors of a process.
-const FILLER_CONNECTIONS: usize = 40;
+const FD_EXHAUSTION_CONNECTION_COUNT: usize = 40;
 /// The timeout for connecting to a node. On the same machine, connecting takes less than a millisecond.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
 /// The timeout for an admin request. A node normally responds within a few milliseconds.
@@ -25,13 +25,13 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 pub struct FaultInjector {
     clocks: Vec<SettableClock>,
     impairment: Impairment,
-    file_exhaustions: HashMap<usize, FileExhaustion>,
-    confirmed_faults: BTreeMap<FaultKind, u64>,
+    file_exhaustions: HashMap<usize, FileDescriptorExhaustion>,
+    confirmed_fault_counts: BTreeMap<FaultKind, u64>,
 }
 
 /// The state of a fault that leaves a process unable to open more files.
 #[derive(Debug)]
-struct FileExhaustion {
+struct FileDescriptorExhaustion {
     file_limit: u64,
     /// The open file limit before the fault.
     previous_limit: u64,
@@ -47,7 +47,7 @@ impl FaultInjector {
             clocks: (0..nodes).map(clock).collect(),
             impairment: Impairment::default(),
             file_exhaustions: HashMap::new(),
-            confirmed_faults: BTreeMap::new(),
+            confirmed_fault_counts: BTreeMap::new(),
         }
     }
 
@@ -59,23 +59,23 @@ impl FaultInjector {
 
     /// Returns how often each kind of fault was confirmed to have taken effect.
     #[must_use]
-    pub fn confirmed_faults(&self) -> &BTreeMap<FaultKind, u64> {
-        &self.confirmed_faults
+    pub fn confirmed_fault_counts(&self) -> &BTreeMap<FaultKind, u64> {
+        &self.confirmed_fault_counts
     }
 
     /// Injects `fault`.
     pub async fn begin(&mut self, fault: Fault, cluster: &mut Cluster, load: &LoadGenerator) {
         let Fault {
             kind,
-            node,
+            node_index: node,
             magnitude: amount,
         } = fault;
         match kind {
             FaultKind::Partition => {
-                let island: Vec<_> = cluster.nodes[..=node].iter().map(Node::gossip).collect();
+                let island: Vec<_> = cluster.nodes[..=node].iter().map(Node::gossip_address).collect();
                 cluster.proxy().partition(&island);
             }
-            FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
+            FaultKind::PacketLoss | FaultKind::Delay | FaultKind::Duplicate => {
                 self.set_impairment(kind, amount, cluster);
             }
             FaultKind::Replay => cluster.proxy().replay(to_usize(amount)),
@@ -85,13 +85,13 @@ impl FaultInjector {
                 cluster.nodes[node].kill();
             }
             FaultKind::Restart => cluster.nodes[node].terminate(),
-            FaultKind::SmallSkew | FaultKind::LargeSkew => self.clocks[node].set_offset_ms(amount),
+            FaultKind::SmallClockSkew | FaultKind::LargeClockSkew => self.clocks[node].set_offset_ms(amount),
             FaultKind::DiskFull => {
                 cluster.network().host(node).disk().fill();
-                self.confirm(kind);
+                self.record_confirmed_fault(kind);
             }
-            FaultKind::FileLimit => {
-                let exhausted = FileExhaustion::begin(&cluster.nodes[node]).await;
+            FaultKind::OpenFileLimit => {
+                let exhausted = FileDescriptorExhaustion::begin(&cluster.nodes[node]).await;
                 self.file_exhaustions.insert(node, exhausted);
             }
         }
@@ -101,45 +101,45 @@ impl FaultInjector {
     pub async fn end(&mut self, fault: Fault, cluster: &mut Cluster, load: &LoadGenerator) {
         let Fault {
             kind,
-            node,
+            node_index: node,
             magnitude: amount,
         } = fault;
         match kind {
             FaultKind::Partition => cluster.proxy().partition(&[]),
-            FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
+            FaultKind::PacketLoss | FaultKind::Delay | FaultKind::Duplicate => {
                 self.set_impairment(kind, 0, cluster);
             }
             FaultKind::Replay => cluster.proxy().replay(to_usize(amount)),
             FaultKind::Pause => {
                 if cluster.nodes[node].process().is_stopped() {
-                    self.confirm(kind);
+                    self.record_confirmed_fault(kind);
                 }
                 cluster.nodes[node].resume();
             }
             FaultKind::Kill => {
                 cluster.nodes[node].start();
-                self.confirm(kind);
+                self.record_confirmed_fault(kind);
             }
             FaultKind::Restart => {
                 let status = cluster.nodes[node].await_exit().await;
                 load.mark_unready(node);
                 if status.success() {
-                    self.confirm(kind);
+                    self.record_confirmed_fault(kind);
                 }
                 cluster.nodes[node].start();
             }
-            FaultKind::SmallSkew | FaultKind::LargeSkew => {
+            FaultKind::SmallClockSkew | FaultKind::LargeClockSkew => {
                 if is_skew_detected(amount, node, cluster).await {
-                    self.confirm(kind);
+                    self.record_confirmed_fault(kind);
                 }
                 self.clocks[node].set_offset_ms(0);
             }
-            FaultKind::DiskFull => cluster.network().host(node).disk().free(),
-            FaultKind::FileLimit => {
+            FaultKind::DiskFull => cluster.network().host(node).disk().remove_filler_file(),
+            FaultKind::OpenFileLimit => {
                 let exhausted = self.file_exhaustions.remove(&node).expect("it began");
                 let process = cluster.nodes[node].process();
-                if process.open_files() >= exhausted.file_limit {
-                    self.confirm(kind);
+                if process.open_file_count() >= exhausted.file_limit {
+                    self.record_confirmed_fault(kind);
                 }
                 let _ = process.set_file_limit(exhausted.previous_limit);
             }
@@ -147,43 +147,43 @@ impl FaultInjector {
     }
 
     /// Adds the gossip proxy's datagram counts to the confirmed faults.
-    pub fn count_datagrams(&mut self, cluster: &Cluster) {
+    pub fn confirm_network_faults(&mut self, cluster: &Cluster) {
         let traffic = cluster.proxy().stats();
         let seen = [
-            (FaultKind::Partition, traffic.blocked),
-            (FaultKind::Loss, traffic.lost),
-            (FaultKind::Delay, traffic.delayed),
-            (FaultKind::Duplicate, traffic.duplicated),
-            (FaultKind::Replay, traffic.replayed),
+            (FaultKind::Partition, traffic.blocked_datagrams),
+            (FaultKind::PacketLoss, traffic.lost_datagrams),
+            (FaultKind::Delay, traffic.delayed_datagrams),
+            (FaultKind::Duplicate, traffic.duplicated_datagrams),
+            (FaultKind::Replay, traffic.replayed_datagrams),
         ];
-        self.confirmed_faults.extend(seen);
+        self.confirmed_fault_counts.extend(seen);
     }
 
-    fn confirm(&mut self, kind: FaultKind) {
-        *self.confirmed_faults.entry(kind).or_default() += 1;
+    fn record_confirmed_fault(&mut self, kind: FaultKind) {
+        *self.confirmed_fault_counts.entry(kind).or_default() += 1;
     }
 
     fn set_impairment(&mut self, kind: FaultKind, amount: i64, cluster: &Cluster) {
         let amount = u32::try_from(amount).expect("a percentage or a short time");
         let impairment = &mut self.impairment;
         match kind {
-            FaultKind::Loss => impairment.loss = f64::from(amount) / 100.0,
-            FaultKind::Duplicate => impairment.duplication = f64::from(amount) / 100.0,
+            FaultKind::PacketLoss => impairment.loss_probability = f64::from(amount) / 100.0,
+            FaultKind::Duplicate => impairment.duplication_probability = f64::from(amount) / 100.0,
             _ => impairment.jitter = std::time::Duration::from_millis(amount.into()),
         }
         cluster.proxy().set_impairment(*impairment);
     }
 }
 
-impl FileExhaustion {
+impl FileDescriptorExhaustion {
     async fn begin(node: &Node) -> Self {
         let process = node.process();
-        let file_limit = process.open_files();
+        let file_limit = process.open_file_count();
         let previous_limit = process.set_file_limit(file_limit);
         let mut connections = Vec::new();
-        for _ in 0..FILLER_CONNECTIONS {
+        for _ in 0..FD_EXHAUSTION_CONNECTION_COUNT {
             // Once the node stops accepting, a connect would block for 30 seconds and delay the end of other faults.
-            let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(node.listen())).await;
+            let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(node.proxy_address())).await;
             connections.extend(connected.into_iter().flatten());
         }
         Self {
@@ -201,7 +201,7 @@ async fn is_skew_detected(ahead: i64, node: usize, cluster: &Cluster) -> bool {
     let id = cluster.nodes[node].id();
     for observer in &cluster.nodes {
         // A node that is paused or accepts no connections does not respond, and would delay the end of other faults.
-        let offsets = timeout(RESPONSE_TIMEOUT, observer.clock_offsets()).await;
+        let offsets = timeout(RESPONSE_TIMEOUT, observer.peer_clock_offsets_ms()).await;
         let offsets = offsets.unwrap_or_else(|_| Ok(Vec::new())).unwrap_or_default();
         let is_itself = observer.id() == id;
         let expected = if is_itself { -ahead } else { ahead };

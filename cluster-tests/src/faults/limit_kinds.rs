@@ -17,21 +17,21 @@ use super::recovery::eventually;
 use crate::Cluster;
 use crate::clients::probes;
 use crate::clients::raw_connection::RawConnection;
-use crate::upstream::DELAY_HEADER;
+use crate::upstream::RESPONSE_DELAY_HEADER;
 
 /// The refill rate of both buckets, in tokens per second.
-const REFILL_RATE: f64 = 4.0;
+const REFILL_TOKENS_PER_SECOND: f64 = 4.0;
 const BUCKET_SIZE: f64 = 5.0;
 const CONCURRENCY_SLOTS: usize = 6;
 /// The slots that the first node holds throughout a round.
-const HELD_SLOTS: usize = 2;
-/// The pause between two requests of a client. It is short enough that each node alone receives more than `REFILL_RATE`.
+const HELD_SLOT_COUNT: usize = 2;
+/// The pause between two requests of a client. It is short enough that each node alone receives more than `REFILL_TOKENS_PER_SECOND`.
 const REQUEST_PAUSE: Duration = Duration::from_millis(150);
 const DISCONNECT_CHANCE: f64 = 0.2;
 
 /// Returns the YAML of the route and the rule for each kind of limit.
-pub(super) fn yaml() -> [(String, String); 4] {
-    let bucket = format!("rate: {REFILL_RATE}/second, burst: {BUCKET_SIZE}");
+pub(super) fn routes_and_rules_yaml() -> [(String, String); 4] {
+    let bucket = format!("rate: {REFILL_TOKENS_PER_SECOND}/second, burst: {BUCKET_SIZE}");
     [
         probes::route_and_rule_yaml("bucket", &bucket),
         probes::route_and_rule_yaml("queue", &format!("{bucket}, queue: {{wait: 1s}}")),
@@ -43,7 +43,7 @@ pub(super) fn yaml() -> [(String, String); 4] {
 /// The clients of one round.
 #[derive(Debug)]
 pub(super) struct RoundClients {
-    round: usize,
+    round_number: usize,
     started_at: Instant,
     tasks: JoinSet<()>,
     held_slots: Result<Vec<RawConnection>, String>,
@@ -53,13 +53,24 @@ pub(super) struct RoundClients {
 impl RoundClients {
     /// Starts the clients of `round`, which has the given `number`.
     pub(super) async fn start(cluster: &Cluster, number: usize, round: &Round) -> Self {
-        let (nodes, began) = (cluster.addresses(), Instant::now());
-        let held = probes::take_slots(&nodes[..1], "slots", &identity("slots", number), HELD_SLOTS).await;
+        let (nodes, began) = (cluster.proxy_addresses(), Instant::now());
+        let held = probes::take_concurrency_slots(
+            &nodes[..1],
+            "slots",
+            &round_client_identity("slots", number),
+            HELD_SLOT_COUNT,
+        )
+        .await;
         let (mut tasks, mut seeds) = (JoinSet::new(), StdRng::seed_from_u64(number as u64));
         for &node in &nodes {
             for route in ["bucket", "queue", "slots"] {
                 let rng = StdRng::from_rng(&mut seeds);
-                tasks.spawn(send_requests(node, route, identity(route, number), rng));
+                tasks.spawn(send_requests(
+                    node,
+                    route,
+                    round_client_identity(route, number),
+                    rng,
+                ));
             }
         }
         let during_fault = round
@@ -69,14 +80,14 @@ impl RoundClients {
         let mut ban_task = JoinSet::new();
         ban_task.spawn(async move {
             sleep(Duration::from_millis(during_fault)).await;
-            let identity = identity("ban", number);
+            let identity = round_client_identity("ban", number);
             if probes::is_banned(nodes[0], "ban", &identity).await? {
                 return Err(format!("{identity} is denied before its ban"));
             }
-            probes::ban(nodes[0], "ban", &identity).await
+            probes::trigger_ban(nodes[0], "ban", &identity).await
         });
         Self {
-            round: number,
+            round_number: number,
             started_at: began,
             tasks,
             held_slots: held,
@@ -85,13 +96,22 @@ impl RoundClients {
     }
 
     /// Stops the clients after the cluster has recovered from `round`, and returns the violations.
-    pub(super) async fn finish(mut self, cluster: &Cluster, round: &Round) -> Vec<String> {
+    pub(super) async fn finish_and_list_violations(
+        mut self,
+        cluster: &Cluster,
+        round: &Round,
+    ) -> Vec<String> {
         self.tasks.shutdown().await;
-        let (nodes, mut violations) = (cluster.addresses(), Vec::new());
+        let (nodes, mut violations) = (cluster.proxy_addresses(), Vec::new());
         for route in ["bucket", "queue"] {
-            let admitted = cluster.upstream.count(&identity(route, self.round));
+            let admitted = cluster
+                .upstream
+                .request_count(&round_client_identity(route, self.round_number));
             let seconds = self.started_at.elapsed().as_secs_f64();
-            let (least, most) = (REFILL_RATE * seconds / 2.0, max_admitted(round, seconds));
+            let (least, most) = (
+                REFILL_TOKENS_PER_SECOND * seconds / 2.0,
+                bucket_admissions_max(round, seconds),
+            );
             if !(least..=most).contains(&(admitted as f64)) {
                 let side = if (admitted as f64) < least {
                     "under"
@@ -103,11 +123,12 @@ impl RoundClients {
                 ));
             }
         }
-        let client = identity("slots", self.round);
+        let client = round_client_identity("slots", self.round_number);
         let slots = match &self.held_slots {
             Ok(_) => {
                 eventually(async || {
-                    probes::take_exact_slots(&nodes, "slots", &client, CONCURRENCY_SLOTS - HELD_SLOTS).await
+                    probes::take_exact_slots(&nodes, "slots", &client, CONCURRENCY_SLOTS - HELD_SLOT_COUNT)
+                        .await
                 })
                 .await
             }
@@ -116,7 +137,7 @@ impl RoundClients {
         violations.extend(slots.err().map(|why| format!("slots: {why}")));
         let mut bans = self.ban_task.join_all().await;
         // The ban of the first round has been through every fault since.
-        for client in [1, self.round].map(|round| identity("ban", round)) {
+        for client in [1, self.round_number].map(|round| round_client_identity("ban", round)) {
             bans.push(eventually(async || probes::check_banned_on_all(&nodes, "ban", &client).await).await);
         }
         violations.extend(
@@ -127,7 +148,7 @@ impl RoundClients {
     }
 }
 
-fn identity(route: &str, round: usize) -> String {
+fn round_client_identity(route: &str, round: usize) -> String {
     format!("{route}-{round}")
 }
 
@@ -135,16 +156,17 @@ fn identity(route: &str, round: usize) -> String {
 ///
 /// A second burst allows for stalls of the machine. A fault can start a new bucket when it begins and when it ends. While
 /// nodes miss each other's messages, a second arbiter refills its own bucket.
-fn max_admitted(round: &Round, seconds: f64) -> f64 {
+fn bucket_admissions_max(round: &Round, seconds: f64) -> f64 {
     let splits = |kind| {
         matches!(
             kind,
-            FaultKind::Partition | FaultKind::Loss | FaultKind::Delay | FaultKind::Pause
+            FaultKind::Partition | FaultKind::PacketLoss | FaultKind::Delay | FaultKind::Pause
         )
     };
     let is_split = round.faults.iter().any(|one| splits(one.fault.kind));
     let sides = if is_split { 2.0 } else { 1.0 };
-    sides * (REFILL_RATE * seconds + 2.0 * BUCKET_SIZE) + 2.0 * BUCKET_SIZE * round.faults.len() as f64
+    sides * (REFILL_TOKENS_PER_SECOND * seconds + 2.0 * BUCKET_SIZE)
+        + 2.0 * BUCKET_SIZE * round.faults.len() as f64
 }
 
 /// Sends requests to `node` until it is cancelled.
@@ -156,9 +178,9 @@ async fn send_requests(node: SocketAddr, route: &'static str, identity: String, 
             Duration::from_secs(2)
         };
         let delay = if route == "slots" { 800 } else { 0 };
-        let headers = format!("{DELAY_HEADER}: {delay}\r\n");
+        let headers = format!("{RESPONSE_DELAY_HEADER}: {delay}\r\n");
         // The upstream counts the admitted requests, and faults break connections.
-        let _ = timeout(wait_max, probes::request(node, route, &identity, &headers)).await;
+        let _ = timeout(wait_max, probes::send_request(node, route, &identity, &headers)).await;
         sleep(REQUEST_PAUSE).await;
     }
 }

@@ -15,11 +15,11 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::history::{Admission, History, WindowKey};
-use super::oracle::Stall;
+use super::oracle::MachineStall;
 use super::rules::TestRule;
-use crate::host::clock::now;
-use crate::http_client::{CLIENT_HEADER, HttpResponse, connect, fetch, read};
-use crate::upstream::{Arrivals, REQUEST_ID_HEADER};
+use crate::host::clock::now_unix_ms;
+use crate::http_client::{CLIENT_IDENTITY_HEADER, HttpResponse, connect, fetch, read_response};
+use crate::upstream::{REQUEST_ID_HEADER, RequestArrivalTimes};
 use crate::{Node, Upstream};
 
 /// The pause between two requests for the same rule at the same node. Five nodes then receive five times the limit.
@@ -27,7 +27,7 @@ const REQUEST_PAUSE: Duration = Duration::from_millis(200);
 /// The maximum number of requests in flight per rule and node: as many as arrive while the node is paused for a few seconds.
 const IN_FLIGHT_MAX: usize = 24;
 /// The request timeout. It exceeds every pause fault, so that requests queued at a paused node get their response.
-const TIMEOUT: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The interval between readiness probes of each node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// The sleep interval of the thread that detects stalls of the test machine.
@@ -36,29 +36,29 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// Clients that send requests for every rule to every node. Dropping this stops them.
 #[derive(Debug)]
 pub struct LoadGenerator {
-    shared: Arc<Shared>,
+    shared: Arc<LoadState>,
     _tasks: JoinSet<()>,
 }
 
 #[derive(Debug)]
-struct Shared {
-    arrivals: Arrivals,
-    targets: Vec<Target>,
+struct LoadState {
+    arrivals: RequestArrivalTimes,
+    targets: Vec<TargetNode>,
     history: Mutex<History>,
     /// The current round, which is part of the client name for [`TestRule::HourlyQuota`].
-    round: AtomicUsize,
+    round_number: AtomicUsize,
     next_request_id: AtomicU64,
     is_paused: AtomicBool,
     /// The number of requests that await a response.
-    in_flight: AtomicUsize,
+    in_flight_count: AtomicUsize,
     /// The stalls detected since the last call of [`LoadGenerator::take_stalls`].
-    stalls: Mutex<Vec<Stall>>,
+    stalls: Mutex<Vec<MachineStall>>,
 }
 
 #[derive(Debug)]
-struct Target {
-    listen: SocketAddr,
-    admin: SocketAddr,
+struct TargetNode {
+    proxy_address: SocketAddr,
+    admin_address: SocketAddr,
     is_ready: AtomicBool,
     /// Counts the node's restarts, so that a late probe response from the previous process is ignored.
     incarnation: AtomicUsize,
@@ -69,21 +69,21 @@ impl LoadGenerator {
     /// Starts sending requests to `nodes`, which forward to `upstream`.
     #[must_use]
     pub fn start(nodes: &[Node], upstream: &Upstream) -> Self {
-        let target = |node: &Node| Target {
-            listen: node.listen(),
-            admin: node.admin(),
+        let target = |node: &Node| TargetNode {
+            proxy_address: node.proxy_address(),
+            admin_address: node.admin_address(),
             is_ready: AtomicBool::new(false),
             incarnation: AtomicUsize::new(0),
             idle_connections: Mutex::default(),
         };
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LoadState {
             arrivals: upstream.arrivals(),
             targets: nodes.iter().map(target).collect(),
             history: Mutex::default(),
-            round: AtomicUsize::new(0),
+            round_number: AtomicUsize::new(0),
             next_request_id: AtomicU64::new(0),
             is_paused: AtomicBool::new(false),
-            in_flight: AtomicUsize::new(0),
+            in_flight_count: AtomicUsize::new(0),
             stalls: Mutex::default(),
         });
         // A dedicated thread, so that only the machine can delay it.
@@ -91,7 +91,7 @@ impl LoadGenerator {
         std::thread::spawn(move || detect_stalls(&weak));
         let mut tasks = JoinSet::new();
         for node in 0..nodes.len() {
-            tasks.spawn(probe(Arc::clone(&shared), node));
+            tasks.spawn(poll_readiness(Arc::clone(&shared), node));
             for rule in TestRule::ALL {
                 tasks.spawn(send_loop(Arc::clone(&shared), node, rule));
             }
@@ -112,25 +112,25 @@ impl LoadGenerator {
 
     /// Starts the round with the given number, and resumes sending.
     pub fn begin_round(&self, round: usize) {
-        self.shared.round.store(round, Relaxed);
+        self.shared.round_number.store(round, Relaxed);
         self.shared.is_paused.store(false, Relaxed);
     }
 
     /// Returns the client identity that is used for `rule` in the current round.
     #[must_use]
-    pub fn client(&self, rule: TestRule) -> String {
-        self.shared.client(rule)
+    pub fn client_identity(&self, rule: TestRule) -> String {
+        self.shared.client_identity(rule)
     }
 
     /// Stops sending until the next round. Returns whether all requests in flight completed within the request timeout.
     pub async fn drain(&self) -> bool {
         self.shared.is_paused.store(true, Relaxed);
         let answered = async {
-            while self.shared.in_flight.load(Relaxed) > 0 {
+            while self.shared.in_flight_count.load(Relaxed) > 0 {
                 sleep(STALL_CHECK_INTERVAL).await;
             }
         };
-        let all = timeout(TIMEOUT + PROBE_INTERVAL, answered).await.is_ok();
+        let all = timeout(REQUEST_TIMEOUT + PROBE_INTERVAL, answered).await.is_ok();
         for target in &self.shared.targets {
             target.idle_connections().clear();
         }
@@ -149,13 +149,13 @@ impl LoadGenerator {
     /// # Panics
     /// Never: no holder of the lock panics.
     #[must_use]
-    pub fn take_stalls(&self) -> Vec<Stall> {
+    pub fn take_stalls(&self) -> Vec<MachineStall> {
         let stalls = self.shared.stalls.lock();
         std::mem::take(&mut *stalls.expect("no holder of this lock panics"))
     }
 }
 
-impl Target {
+impl TargetNode {
     fn idle_connections(&self) -> MutexGuard<'_, Vec<SendRequest<Empty<Bytes>>>> {
         self.idle_connections
             .lock()
@@ -163,42 +163,42 @@ impl Target {
     }
 }
 
-impl Shared {
+impl LoadState {
     fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock().expect("no holder of this lock panics")
     }
 
-    fn client(&self, rule: TestRule) -> String {
+    fn client_identity(&self, rule: TestRule) -> String {
         match rule {
-            TestRule::HourlyQuota => format!("quota-{}", self.round.load(Relaxed)),
+            TestRule::HourlyQuota => format!("quota-{}", self.round_number.load(Relaxed)),
             _ => "client".to_owned(),
         }
     }
 
     /// Sends one request and records its outcome in the history.
-    async fn send(&self, node: usize, rule: TestRule) {
-        let (client, sent) = (self.client(rule), now());
+    async fn send_and_record(&self, node: usize, rule: TestRule) {
+        let (client, sent) = (self.client_identity(rule), now_unix_ms());
         let number = self.next_request_id.fetch_add(1, Relaxed);
-        let response = timeout(TIMEOUT, self.exchange(node, rule, &client, number)).await;
+        let response = timeout(REQUEST_TIMEOUT, self.send_request(node, rule, &client, number)).await;
         let response = response.ok().and_then(Result::ok);
         if response.is_none() {
             // A request that a node forwarded before it died may still be in transit to the upstream.
             sleep(PROBE_INTERVAL).await;
         }
-        let admission = self.arrivals.take(number).map(|arrived| Admission {
-            arrived_ms: arrived,
-            sent_ms: sent,
-            node,
+        let admission = self.arrivals.take_arrival_ms(number).map(|arrived| Admission {
+            upstream_arrival_ms: arrived,
+            sent_at_ms: sent,
+            node_index: node,
         });
         let mut history = self.history();
-        let window = response.as_ref().and_then(HttpResponse::window);
+        let window = response.as_ref().and_then(HttpResponse::window_start_ms);
         let status = response.as_ref().map(|response| response.status);
         match (status, admission, window) {
-            (Some(StatusCode::TOO_MANY_REQUESTS), None, _) => history.denied += 1,
+            (Some(StatusCode::TOO_MANY_REQUESTS), None, _) => history.denied_count += 1,
             (Some(StatusCode::OK), None, _) | (Some(StatusCode::TOO_MANY_REQUESTS), Some(_), _) => {
                 let what = format!("{} of {client} was answered with {status:?}", rule.name());
                 history
-                    .contradictions
+                    .impossible_outcomes
                     .push(format!("{what}; the upstream: {admission:?}"));
             }
             (_, Some(admission), Some(window)) => {
@@ -212,11 +212,11 @@ impl Shared {
                 );
             }
             (_, Some(admission), None) => history.record_unanswered(rule, &client, admission),
-            (_, None, _) => history.failed += 1,
+            (_, None, _) => history.failed_request_count += 1,
         }
     }
 
-    async fn exchange(
+    async fn send_request(
         &self,
         node: usize,
         rule: TestRule,
@@ -226,21 +226,21 @@ impl Shared {
         let target = &self.targets[node];
         let request = Request::get(format!("/{}", rule.name()))
             .header(HOST, "app.example")
-            .header(CLIENT_HEADER, client)
+            .header(CLIENT_IDENTITY_HEADER, client)
             .header(REQUEST_ID_HEADER, number)
             .body(Empty::new())?;
         let idle = target.idle_connections().pop().filter(SendRequest::is_ready);
         let mut connection = match idle {
             Some(idle) => idle,
-            None => connect(target.listen).await?,
+            None => connect(target.proxy_address).await?,
         };
-        let response = read(connection.send_request(request).await?).await?;
+        let response = read_response(connection.send_request(request).await?).await?;
         target.idle_connections().push(connection);
         Ok(response)
     }
 }
 
-async fn send_loop(shared: Arc<Shared>, node: usize, rule: TestRule) {
+async fn send_loop(shared: Arc<LoadState>, node: usize, rule: TestRule) {
     let in_flight = Arc::new(AtomicUsize::new(0));
     let mut ticks = interval(REQUEST_PAUSE);
     // Do not send extra requests to catch up after a stall.
@@ -256,22 +256,22 @@ async fn send_loop(shared: Arc<Shared>, node: usize, rule: TestRule) {
         }
         let (shared, in_flight) = (Arc::clone(&shared), Arc::clone(&in_flight));
         in_flight.fetch_add(1, Relaxed);
-        shared.in_flight.fetch_add(1, Relaxed);
+        shared.in_flight_count.fetch_add(1, Relaxed);
         requests.spawn(async move {
-            shared.send(node, rule).await;
+            shared.send_and_record(node, rule).await;
             in_flight.fetch_sub(1, Relaxed);
-            shared.in_flight.fetch_sub(1, Relaxed);
+            shared.in_flight_count.fetch_sub(1, Relaxed);
         });
     }
 }
 
 /// Probes the readiness of a node forever. A failed probe leaves the state unchanged, as in Kubernetes, which removes an
 /// endpoint only after several failures.
-async fn probe(shared: Arc<Shared>, node: usize) {
+async fn poll_readiness(shared: Arc<LoadState>, node: usize) {
     let target = &shared.targets[node];
     loop {
         let incarnation = target.incarnation.load(Relaxed);
-        let response = fetch(target.admin, "/readyz").await;
+        let response = fetch(target.admin_address, "/readyz").await;
         if let Ok(response) = response
             && target.incarnation.load(Relaxed) == incarnation
         {
@@ -282,7 +282,7 @@ async fn probe(shared: Arc<Shared>, node: usize) {
 }
 
 /// Records a stall whenever this thread wakes up late, until `shared` is dropped.
-fn detect_stalls(shared: &Weak<Shared>) {
+fn detect_stalls(shared: &Weak<LoadState>) {
     loop {
         let before = Instant::now();
         std::thread::sleep(STALL_CHECK_INTERVAL);
@@ -291,8 +291,8 @@ fn detect_stalls(shared: &Weak<Shared>) {
         };
         let late = before.elapsed().saturating_sub(STALL_CHECK_INTERVAL);
         if late >= STALL_CHECK_INTERVAL {
-            let stall = Stall {
-                end_ms: now(),
+            let stall = MachineStall {
+                end_ms: now_unix_ms(),
                 duration_ms: u64::try_from(late.as_millis()).expect("a short time"),
             };
             let stalls = shared.stalls.lock();

@@ -15,7 +15,7 @@ pub enum FaultKind {
     /// A network partition splits the nodes into two groups.
     Partition,
     /// Datagrams are lost.
-    Loss,
+    PacketLoss,
     /// Datagrams are delayed and reordered.
     Delay,
     /// Datagrams arrive twice.
@@ -29,30 +29,30 @@ pub enum FaultKind {
     /// A process shuts down gracefully and is restarted.
     Restart,
     /// A node's clock steps by less than the tolerated skew.
-    SmallSkew,
+    SmallClockSkew,
     /// A node's clock steps by several seconds.
-    LargeSkew,
+    LargeClockSkew,
     /// The disk of a node is full.
     DiskFull,
     /// A process can open no more files or sockets.
-    FileLimit,
+    OpenFileLimit,
 }
 
 impl FaultKind {
     /// All fault kinds.
     pub const ALL: [Self; 12] = [
         Self::Partition,
-        Self::Loss,
+        Self::PacketLoss,
         Self::Delay,
         Self::Duplicate,
         Self::Replay,
         Self::Pause,
         Self::Kill,
         Self::Restart,
-        Self::SmallSkew,
-        Self::LargeSkew,
+        Self::SmallClockSkew,
+        Self::LargeClockSkew,
         Self::DiskFull,
-        Self::FileLimit,
+        Self::OpenFileLimit,
     ];
 
     /// Returns the name of this kind in a printed plan.
@@ -60,17 +60,17 @@ impl FaultKind {
     pub fn name(self) -> &'static str {
         match self {
             Self::Partition => "cut",
-            Self::Loss => "lose",
+            Self::PacketLoss => "lose",
             Self::Delay => "delay",
             Self::Duplicate => "duplicate",
             Self::Replay => "replay",
             Self::Pause => "pause",
             Self::Kill => "kill",
             Self::Restart => "restart",
-            Self::SmallSkew => "drift",
-            Self::LargeSkew => "step",
+            Self::SmallClockSkew => "drift",
+            Self::LargeClockSkew => "step",
             Self::DiskFull => "disk",
-            Self::FileLimit => "files",
+            Self::OpenFileLimit => "files",
         }
     }
 }
@@ -82,7 +82,7 @@ pub struct Fault {
     pub kind: FaultKind,
     /// The index of the affected node. A partition separates the nodes up to this index from the rest. Datagram faults affect
     /// all nodes.
-    pub node: usize,
+    pub node_index: usize,
     /// The magnitude: a percentage of datagrams, a number of datagrams or milliseconds, depending on the kind. Some kinds
     /// ignore it.
     pub magnitude: i64,
@@ -113,9 +113,9 @@ pub struct Round {
 #[derive(Debug)]
 pub struct FaultPlan {
     rng: StdRng,
-    nodes: usize,
+    node_count: usize,
     unused_kinds: Vec<FaultKind>,
-    is_single_fault: bool,
+    is_one_fault_per_round: bool,
 }
 
 impl FaultPlan {
@@ -125,35 +125,35 @@ impl FaultPlan {
     pub fn new(seed: u64, nodes: usize) -> Self {
         Self {
             rng: StdRng::seed_from_u64(seed),
-            nodes,
+            node_count: nodes,
             unused_kinds: Vec::new(),
-            is_single_fault: true,
+            is_one_fault_per_round: true,
         }
     }
 
-    fn fault(&mut self, kind: FaultKind, node: usize) -> Fault {
+    fn random_fault(&mut self, kind: FaultKind, node: usize) -> Fault {
         let rng = &mut self.rng;
         let amount = match kind {
-            FaultKind::Loss => rng.random_range(5..=40),
+            FaultKind::PacketLoss => rng.random_range(5..=40),
             FaultKind::Delay => rng.random_range(20..=200),
             FaultKind::Duplicate => rng.random_range(10..=100),
             FaultKind::Replay => rng.random_range(100..=1_000),
-            FaultKind::SmallSkew => rng.random_range(100..=200) * [-1, 1][rng.random_range(0..2)],
-            FaultKind::LargeSkew => rng.random_range(1_500..=8_000) * [-1, 1][rng.random_range(0..2)],
+            FaultKind::SmallClockSkew => rng.random_range(100..=200) * [-1, 1][rng.random_range(0..2)],
+            FaultKind::LargeClockSkew => rng.random_range(1_500..=8_000) * [-1, 1][rng.random_range(0..2)],
             FaultKind::Partition
             | FaultKind::Pause
             | FaultKind::Kill
             | FaultKind::Restart
             | FaultKind::DiskFull
-            | FaultKind::FileLimit => 0,
+            | FaultKind::OpenFileLimit => 0,
         };
         let node = match kind {
-            FaultKind::Partition => rng.random_range(0..self.nodes - 1),
+            FaultKind::Partition => rng.random_range(0..self.node_count - 1),
             _ => node,
         };
         Fault {
             kind,
-            node,
+            node_index: node,
             magnitude: amount,
         }
     }
@@ -166,15 +166,15 @@ impl Iterator for FaultPlan {
         if self.unused_kinds.is_empty() {
             self.unused_kinds = FaultKind::ALL.to_vec();
             self.unused_kinds.shuffle(&mut self.rng);
-            self.is_single_fault = !self.is_single_fault;
+            self.is_one_fault_per_round = !self.is_one_fault_per_round;
         }
-        let count = if self.is_single_fault {
+        let count = if self.is_one_fault_per_round {
             1
         } else {
             self.rng.random_range(2..=4)
         };
         // Each process has at most one fault at a time.
-        let mut nodes: Vec<usize> = (1..self.nodes).collect();
+        let mut nodes: Vec<usize> = (1..self.node_count).collect();
         nodes.shuffle(&mut self.rng);
         let kinds = self
             .unused_kinds
@@ -188,7 +188,7 @@ impl Iterator for FaultPlan {
             TimedFault {
                 start_ms: from,
                 end_ms: from + lasts,
-                fault: self.fault(kind, node),
+                fault: self.random_fault(kind, node),
             }
         });
         let faults = faults.collect();
@@ -205,7 +205,7 @@ impl fmt::Display for TimedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Fault {
             kind,
-            node,
+            node_index: node,
             magnitude: amount,
         } = self.fault;
         let (node, name) = (node_letter(node), kind.name());
@@ -231,7 +231,7 @@ impl FromStr for TimedFault {
             end_ms: until.parse().map_err(|_| wrong())?,
             fault: Fault {
                 kind: kind.ok_or_else(wrong)?,
-                node: usize::from(node.ok_or_else(wrong)?),
+                node_index: usize::from(node.ok_or_else(wrong)?),
                 magnitude: amount.parse().map_err(|_| wrong())?,
             },
         })

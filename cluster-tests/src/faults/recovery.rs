@@ -9,24 +9,24 @@ use tokio::time::sleep;
 
 use super::rules::TestRule;
 use crate::Cluster;
-use crate::host::clock::{Window, now};
+use crate::host::clock::{Window, now_unix_ms};
 use crate::http_client::fetch;
 
 /// The maximum recovery time, in milliseconds. Bounded mode needs several windows.
-const DEADLINE_MS: u64 = 40_000;
+const RECOVERY_TIMEOUT_MS: u64 = 40_000;
 /// The pause between two polls, each of which costs every node a few milliseconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(150);
 
 /// The time until each rule was enforced normally again, in milliseconds.
-pub type RecoveryTimes = BTreeMap<TestRule, u64>;
+pub type RecoveryMillisByRule = BTreeMap<TestRule, u64>;
 
 /// Waits until all nodes are ready (local mode), see each other (gossip mode) and have a share (bounded mode).
 ///
 /// # Errors
 /// The deadline has passed; the message describes the unmet condition.
-pub async fn await_recovery(cluster: &Cluster) -> Result<RecoveryTimes, String> {
-    let since = now();
-    let mut recovery = RecoveryTimes::new();
+pub async fn await_recovery(cluster: &Cluster) -> Result<RecoveryMillisByRule, String> {
+    let since = now_unix_ms();
+    let mut recovery = RecoveryMillisByRule::new();
     loop {
         let mut missing = None;
         for rule in [TestRule::Local, TestRule::Gossip, TestRule::Bounded] {
@@ -34,14 +34,14 @@ pub async fn await_recovery(cluster: &Cluster) -> Result<RecoveryTimes, String> 
                 continue;
             }
             match check_recovered(rule, cluster).await {
-                Ok(()) => drop(recovery.insert(rule, now() - since)),
+                Ok(()) => drop(recovery.insert(rule, now_unix_ms() - since)),
                 Err(why) => missing = Some(format!("{}: {why}", rule.name())),
             }
         }
         let Some(missing) = missing else {
             return Ok(recovery);
         };
-        if now() - since > DEADLINE_MS {
+        if now_unix_ms() - since > RECOVERY_TIMEOUT_MS {
             return Err(missing);
         }
         sleep(POLL_INTERVAL).await;
@@ -53,21 +53,23 @@ async fn check_recovered(rule: TestRule, cluster: &Cluster) -> Result<(), String
         let why = |why: String| format!("node {}: {why}", node.id());
         match rule {
             TestRule::Local => {
-                let response = fetch(node.admin(), "/readyz").await;
+                let response = fetch(node.admin_address(), "/readyz").await;
                 let response = response.map_err(|error| why(format!("{error:#}")))?;
                 if response.status != StatusCode::OK {
                     return Err(why(String::from_utf8_lossy(&response.body).into_owned()));
                 }
             }
             TestRule::Gossip | TestRule::HourlyQuota => {
-                let live = node.peers("live").await.map_err(why)?;
+                let live = node.peer_ids_in_state("live").await.map_err(why)?;
                 if live.len() + 1 != cluster.nodes.len() {
                     return Err(why(format!("sees only {live:?}")));
                 }
             }
             TestRule::Bounded => {
                 let length = Duration::from_millis(rule.window_ms());
-                node.check_has_share(Window::current(length)).await.map_err(why)?;
+                node.check_has_token_share(Window::current(length))
+                    .await
+                    .map_err(why)?;
             }
         }
     }
@@ -79,27 +81,27 @@ async fn check_recovered(rule: TestRule, cluster: &Cluster) -> Result<(), String
 ///
 /// # Errors
 /// The deadline has passed; the message describes the difference.
-pub async fn await_equal_totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
-    eventually(async || check_equal_totals(cluster, client).await).await
+pub async fn await_equal_hit_totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
+    eventually(async || check_equal_hit_totals(cluster, client).await).await
 }
 
 /// Retries `probe` until it succeeds, for as long as replicated state can take to converge after the nodes reconnect.
 pub(super) async fn eventually<T>(probe: impl AsyncFn() -> Result<T, String>) -> Result<T, String> {
-    let since = now();
+    let since = now_unix_ms();
     loop {
         match probe().await {
-            Err(_) if now() - since <= DEADLINE_MS / 4 => sleep(POLL_INTERVAL).await,
+            Err(_) if now_unix_ms() - since <= RECOVERY_TIMEOUT_MS / 4 => sleep(POLL_INTERVAL).await,
             result => return result,
         }
     }
 }
 
-async fn check_equal_totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
-    type Totals = HashMap<(String, String, String), u64>;
-    let mut views: Vec<Totals> = Vec::new();
+async fn check_equal_hit_totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
+    type HitTotalsByCounter = HashMap<(String, String, String), u64>;
+    let mut views: Vec<HitTotalsByCounter> = Vec::new();
     let mut key = None;
     for node in &cluster.nodes {
-        let view = node.json("/v1/limits?limit=1000").await?;
+        let view = node.fetch_admin_json("/v1/limits?limit=1000").await?;
         let limits = view["limits"].as_array().ok_or("/v1/limits: no list")?;
         let text = |limit: &Value, field: &str| limit[field].as_str().unwrap_or_default().to_owned();
         let rules = [TestRule::Gossip, TestRule::Bounded, TestRule::HourlyQuota].map(TestRule::name);

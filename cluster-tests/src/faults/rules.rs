@@ -55,7 +55,7 @@ impl TestRule {
     }
 
     /// Returns the YAML list items for the route and the rule.
-    pub(super) fn yaml(self) -> (String, String) {
+    pub(super) fn route_and_rule_yaml(self) -> (String, String) {
         let (name, limit, seconds) = (self.name(), self.limit(), self.window_ms() / 1_000);
         let mode = if self == Self::HourlyQuota { "gossip" } else { name };
         (

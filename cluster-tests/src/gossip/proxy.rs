@@ -18,12 +18,12 @@ use tokio::sync::oneshot;
 use super::sender::DATAGRAM_BYTES_MAX;
 
 /// The maximum number of datagrams in a recording, which amounts to a few megabytes.
-const RECORDING_LEN_MAX: usize = 4_000;
+const RECORDED_DATAGRAMS_MAX: usize = 4_000;
 
 /// The UDP proxy between the nodes of one cluster. Dropping it stops all forwarding.
 #[derive(Debug)]
 pub struct GossipProxy {
-    shared: Arc<Shared>,
+    shared: Arc<SharedProxyState>,
     address: IpAddr,
     /// The runtime of the proxy's thread.
     runtime: Handle,
@@ -35,9 +35,9 @@ pub struct GossipProxy {
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Impairment {
     /// The fraction of datagrams that are dropped.
-    pub loss: f64,
+    pub loss_probability: f64,
     /// The fraction of datagrams that are delivered twice.
-    pub duplication: f64,
+    pub duplication_probability: f64,
     /// The minimum delay of each datagram.
     pub latency: Duration,
     /// The maximum additional delay. Each datagram gets a random part of it, which reorders datagrams.
@@ -48,17 +48,17 @@ pub struct Impairment {
 #[derive(Clone, Debug, Default)]
 pub struct ProxyStats {
     /// The number of datagrams forwarded.
-    pub forwarded: u64,
+    pub forwarded_datagrams: u64,
     /// The number of datagrams dropped at random.
-    pub lost: u64,
+    pub lost_datagrams: u64,
     /// The number of datagrams dropped by a partition, a blocked link or the size limit.
-    pub blocked: u64,
+    pub blocked_datagrams: u64,
     /// The number of datagrams delayed.
-    pub delayed: u64,
+    pub delayed_datagrams: u64,
     /// The number of datagrams delivered twice.
-    pub duplicated: u64,
+    pub duplicated_datagrams: u64,
     /// The number of recorded datagrams that were replayed.
-    pub replayed: u64,
+    pub replayed_datagrams: u64,
     /// The size of the largest datagram that any node sent, in bytes.
     pub datagram_bytes_peak: usize,
     /// The number of unencrypted datagrams on each channel: frames, whole messages, fragments.
@@ -76,17 +76,17 @@ pub struct RecordedDatagram {
 }
 
 #[derive(Debug)]
-struct Shared {
-    state: Mutex<State>,
+struct SharedProxyState {
+    state: Mutex<ProxyState>,
 }
 
 #[derive(Debug)]
-struct State {
+struct ProxyState {
     rng: StdRng,
     impairment: Impairment,
     isolated_nodes: Vec<SocketAddr>,
     blocked_link: Option<[SocketAddr; 2]>,
-    bytes_max: usize,
+    datagram_bytes_max: usize,
     stats: ProxyStats,
     recording: Option<Recording>,
     /// The proxy socket that represents each node, by the node's bind address.
@@ -104,7 +104,7 @@ struct Recording {
 struct Delivery {
     sender: Arc<UdpSocket>,
     /// The delay of each copy of the datagram.
-    delays: Vec<Duration>,
+    delay_per_copy: Vec<Duration>,
 }
 
 impl GossipProxy {
@@ -123,12 +123,12 @@ impl GossipProxy {
     /// No thread can be started.
     #[must_use]
     pub fn bind(address: IpAddr, seed: u64) -> Self {
-        let state = State {
+        let state = ProxyState {
             rng: StdRng::seed_from_u64(seed),
             impairment: Impairment::default(),
             isolated_nodes: Vec::new(),
             blocked_link: None,
-            bytes_max: usize::MAX,
+            datagram_bytes_max: usize::MAX,
             stats: ProxyStats::default(),
             recording: None,
             sockets: BTreeMap::new(),
@@ -140,7 +140,7 @@ impl GossipProxy {
         // Nothing is sent on the channel. Dropping the sender stops the runtime and all its tasks.
         std::thread::spawn(move || drop(runtime.block_on(shutdown)));
         Self {
-            shared: Arc::new(Shared {
+            shared: Arc::new(SharedProxyState {
                 state: Mutex::new(state),
             }),
             address,
@@ -170,7 +170,7 @@ impl GossipProxy {
 
     /// Sets the fraction of datagrams that are dropped at random.
     pub fn set_loss(&self, share: f64) {
-        self.shared.state().impairment.loss = share;
+        self.shared.state().impairment.loss_probability = share;
     }
 
     /// Sets the loss, duplication and delay of subsequent datagrams.
@@ -189,8 +189,8 @@ impl GossipProxy {
     }
 
     /// Drops datagrams of more than `bytes`.
-    pub fn limit_size(&self, bytes: usize) {
-        self.shared.state().bytes_max = bytes;
+    pub fn limit_datagram_size(&self, bytes: usize) {
+        self.shared.state().datagram_bytes_max = bytes;
     }
 
     /// Starts recording datagrams for [`GossipProxy::replay`].
@@ -237,8 +237,8 @@ impl GossipProxy {
     }
 }
 
-impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
+impl SharedProxyState {
+    fn state(&self) -> MutexGuard<'_, ProxyState> {
         self.state.lock().expect("no holder of this lock panics")
     }
 
@@ -252,7 +252,11 @@ impl Shared {
             };
             let datagram = &buffer[..length];
             let delivery = self.state().plan_delivery(datagram, from, node);
-            let Some(Delivery { sender, delays }) = delivery else {
+            let Some(Delivery {
+                sender,
+                delay_per_copy: delays,
+            }) = delivery
+            else {
                 continue;
             };
             for delay in delays {
@@ -271,7 +275,7 @@ impl Shared {
     }
 }
 
-impl State {
+impl ProxyState {
     /// Counts a datagram and decides how to forward it. Returns `None` to drop it.
     fn plan_delivery(&mut self, datagram: &[u8], from: SocketAddr, to: SocketAddr) -> Option<Delivery> {
         let sender = Arc::clone(self.sockets.get(&from)?);
@@ -283,30 +287,33 @@ impl State {
             *count += 1;
         }
         if let Some(recording) = &mut self.recording {
-            recording.sample(&mut self.rng, datagram, from, to);
+            recording.sample_datagram(&mut self.rng, datagram, from, to);
         }
         let is_blocked = self
             .blocked_link
             .is_some_and(|link| link.contains(&from) && link.contains(&to));
         if is_blocked
-            || datagram.len() > self.bytes_max
+            || datagram.len() > self.datagram_bytes_max
             || self.isolated_nodes.contains(&from) != self.isolated_nodes.contains(&to)
         {
-            self.stats.blocked += 1;
+            self.stats.blocked_datagrams += 1;
             return None;
         }
-        if self.rng.random_bool(self.impairment.loss) {
-            self.stats.lost += 1;
+        if self.rng.random_bool(self.impairment.loss_probability) {
+            self.stats.lost_datagrams += 1;
             return None;
         }
-        self.stats.forwarded += 1;
-        let is_twice = self.rng.random_bool(self.impairment.duplication);
-        self.stats.duplicated += u64::from(is_twice);
+        self.stats.forwarded_datagrams += 1;
+        let is_twice = self.rng.random_bool(self.impairment.duplication_probability);
+        self.stats.duplicated_datagrams += u64::from(is_twice);
         let delays: Vec<_> = (0..1 + usize::from(is_twice))
             .map(|_| self.impairment.latency + self.impairment.jitter.mul_f64(self.rng.random()))
             .collect();
-        self.stats.delayed += u64::from(!delays[0].is_zero());
-        Some(Delivery { sender, delays })
+        self.stats.delayed_datagrams += u64::from(!delays[0].is_zero());
+        Some(Delivery {
+            sender,
+            delay_per_copy: delays,
+        })
     }
 
     /// Picks `count` recorded datagrams at random, each with the socket to send it from.
@@ -320,7 +327,7 @@ impl State {
                 entry.to = any_node;
             }
         }
-        self.stats.replayed += u64::try_from(again.len()).expect("few datagrams");
+        self.stats.replayed_datagrams += u64::try_from(again.len()).expect("few datagrams");
         let sender = |entry: RecordedDatagram| Some((Arc::clone(self.sockets.get(&entry.from)?), entry));
         again.into_iter().filter_map(sender).collect()
     }
@@ -328,13 +335,13 @@ impl State {
 
 impl Recording {
     /// Offers a datagram to the sample, where it may replace another: reservoir sampling (Vitter 1985, algorithm R).
-    fn sample(&mut self, rng: &mut StdRng, datagram: &[u8], from: SocketAddr, to: SocketAddr) {
+    fn sample_datagram(&mut self, rng: &mut StdRng, datagram: &[u8], from: SocketAddr, to: SocketAddr) {
         self.datagrams_seen += 1;
         let index = match self.datagrams.len() {
-            fewer if fewer < RECORDING_LEN_MAX => fewer,
+            fewer if fewer < RECORDED_DATAGRAMS_MAX => fewer,
             _ => rng.random_range(0..self.datagrams_seen),
         };
-        if index >= RECORDING_LEN_MAX {
+        if index >= RECORDED_DATAGRAMS_MAX {
             return;
         }
         let datagram = datagram.to_vec();

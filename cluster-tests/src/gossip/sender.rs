@@ -80,7 +80,7 @@ pub fn random_bytes(rng: &mut StdRng) -> Vec<u8> {
 }
 
 /// Returns `genuine` truncated to a random length.
-pub fn truncated(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
+pub fn truncate_randomly(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
     genuine[..rng.random_range(0..genuine.len())].to_vec()
 }
 
@@ -94,7 +94,7 @@ pub fn with_flipped_bit(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
 
 /// Returns the first `prefix_len` bytes of `genuine`, then bytes that a varint decoder reads as a length of up to 2^64, then
 /// random bytes.
-pub fn with_huge_length(rng: &mut StdRng, genuine: &[u8], prefix_len: usize) -> Vec<u8> {
+pub fn with_huge_length_field(rng: &mut StdRng, genuine: &[u8], prefix_len: usize) -> Vec<u8> {
     let mut bytes = genuine[..prefix_len].to_vec();
     let (marker, width) = [(251, 2), (252, 4), (253, 8), (0xff, 9)][rng.random_range(0..4)];
     bytes.push(marker);

@@ -6,14 +6,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::sleep;
 
-use crate::prerequisite::{Prerequisite, faketime_library};
+use crate::prerequisite::{Prerequisite, faketime_library_path};
 
 /// Returns the time of this machine's clock, in Unix milliseconds.
 ///
 /// # Panics
 /// The clock is before 1970.
 #[must_use]
-pub fn now() -> u64 {
+pub fn now_unix_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     u64::try_from(since.expect("a clock after 1970").as_millis()).expect("few enough milliseconds")
 }
@@ -22,9 +22,9 @@ pub fn now() -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
     /// The start in Unix milliseconds, as nodes report it in each response.
-    pub start: u64,
+    pub start_ms: u64,
     /// The length in milliseconds.
-    pub length: u64,
+    pub length_ms: u64,
 }
 
 impl Window {
@@ -36,8 +36,8 @@ impl Window {
     pub fn current(length: Duration) -> Self {
         let length = u64::try_from(length.as_millis()).expect("a short time");
         Self {
-            start: now() / length * length,
-            length,
+            start_ms: now_unix_ms() / length * length,
+            length_ms: length,
         }
     }
 
@@ -45,27 +45,27 @@ impl Window {
     #[must_use]
     pub fn next(self) -> Self {
         Self {
-            start: self.start + self.length,
+            start_ms: self.start_ms + self.length_ms,
             ..self
         }
     }
 
     /// Waits until the window starts.
     pub async fn await_start(self) {
-        wait_until_ms(self.start).await;
+        wait_until_ms(self.start_ms).await;
     }
 
     /// Returns the milliseconds until the window ends, or 0 if it has ended.
     #[must_use]
     pub fn remaining_ms(self) -> u64 {
-        (self.start + self.length).saturating_sub(now())
+        (self.start_ms + self.length_ms).saturating_sub(now_unix_ms())
     }
 }
 
 /// Waits until the clock of this machine has reached `instant`, in Unix milliseconds.
 pub async fn wait_until_ms(instant: u64) {
     loop {
-        match instant.saturating_sub(now()) {
+        match instant.saturating_sub(now_unix_ms()) {
             0 => return,
             left => sleep(Duration::from_millis(left)).await,
         }
@@ -84,7 +84,7 @@ pub fn skewed_clock_env(seconds: f64) -> Vec<(String, String)> {
 /// A fake wall clock that can be changed while processes use it. Their monotonic clock is unaffected.
 #[derive(Clone, Debug)]
 pub struct SettableClock {
-    file: PathBuf,
+    offset_file: PathBuf,
 }
 
 impl SettableClock {
@@ -94,7 +94,7 @@ impl SettableClock {
     /// Creates a clock without an offset. The offset is stored in `file`.
     #[must_use]
     pub fn new(file: PathBuf) -> Self {
-        let clock = Self { file };
+        let clock = Self { offset_file: file };
         clock.set_offset_ms(0);
         clock
     }
@@ -107,10 +107,10 @@ impl SettableClock {
         let sign = if milliseconds < 0 { '-' } else { '+' };
         let (seconds, rest) = (milliseconds.abs() / 1_000, milliseconds.abs() % 1_000);
         // Write and rename, so that no process reads a partial file.
-        let new = self.file.with_extension("new");
+        let new = self.offset_file.with_extension("new");
         let written = fs::write(&new, format!("{sign}{seconds}.{rest:03}\n"));
         written
-            .and_then(|()| fs::rename(&new, &self.file))
+            .and_then(|()| fs::rename(&new, &self.offset_file))
             .expect("the folder of the clock is writable");
     }
 
@@ -119,9 +119,9 @@ impl SettableClock {
     /// # Panics
     /// libfaketime is not installed.
     #[must_use]
-    pub fn environment(&self) -> Vec<(String, String)> {
+    pub fn faketime_env_vars(&self) -> Vec<(String, String)> {
         faketime_env([
-            ("FAKETIME_TIMESTAMP_FILE", self.file.display().to_string()),
+            ("FAKETIME_TIMESTAMP_FILE", self.offset_file.display().to_string()),
             (
                 "FAKETIME_CACHE_DURATION",
                 Self::UPDATE_DELAY.as_secs().to_string(),
@@ -139,8 +139,8 @@ pub(crate) fn clean_up_faketime(id: u32) {
 }
 
 fn faketime_env<const N: usize>(variables: [(&str, String); N]) -> Vec<(String, String)> {
-    Prerequisite::FakeTime.assert_declared();
-    let library = faketime_library();
+    Prerequisite::FakeTime.assert_required_by_test();
+    let library = faketime_library_path();
     assert!(
         Path::new(&library).is_file(),
         "{library} does not exist (on Debian: apt-get install libfaketime)"

@@ -14,7 +14,7 @@ const FILLER_FILE: &str = "filler";
 pub struct Disk {
     namespace: Namespace,
     /// The path of the mount point as seen from outside the namespace.
-    folder: PathBuf,
+    mount_point: PathBuf,
 }
 
 impl Disk {
@@ -25,7 +25,10 @@ impl Disk {
         let namespace = Namespace::with_mounts(mount, &[&bytes.to_string(), &shown]);
         let inside = format!("/proc/{}/root{shown}", namespace.pid());
         let folder = inside.into();
-        Self { namespace, folder }
+        Self {
+            namespace,
+            mount_point: folder,
+        }
     }
 
     /// Returns the `nsenter` flag that enters the disk's mount namespace.
@@ -38,7 +41,8 @@ impl Disk {
     /// # Panics
     /// A write fails for a reason other than a full disk.
     pub fn fill(&self) {
-        let mut filler = File::create(self.folder.join(FILLER_FILE)).expect("a file of no length has room");
+        let mut filler =
+            File::create(self.mount_point.join(FILLER_FILE)).expect("a file of no length has room");
         let page = [0; 4_096];
         loop {
             match filler.write_all(&page) {
@@ -50,14 +54,14 @@ impl Disk {
     }
 
     /// Frees the space that [`Disk::fill`] used.
-    pub fn free(&self) {
+    pub fn remove_filler_file(&self) {
         // The disk may never have been filled.
-        let _ = fs::remove_file(self.folder.join(FILLER_FILE));
+        let _ = fs::remove_file(self.mount_point.join(FILLER_FILE));
     }
 
     /// Truncates `file` to zero length, like log rotation with `copytruncate`.
     pub fn truncate(&self, file: &str) {
-        if let Ok(file) = File::options().write(true).open(self.folder.join(file)) {
+        if let Ok(file) = File::options().write(true).open(self.mount_point.join(file)) {
             // Truncating needs no free space.
             let _ = file.set_len(0);
         }

@@ -5,7 +5,7 @@
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 
-use crate::prerequisite::TOOL_PATH;
+use crate::prerequisite::TOOL_SEARCH_PATH;
 
 /// A Linux network or mount namespace.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl Namespace {
     fn unshare(args: &[&str]) -> Self {
         let mut holder_process = Command::new("unshare")
             .args(args)
-            .env("PATH", TOOL_PATH)
+            .env("PATH", TOOL_SEARCH_PATH)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

@@ -15,7 +15,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::disk::Disk;
 use super::namespace::Namespace;
-use crate::prerequisite::{Prerequisite, TOOL_PATH};
+use crate::prerequisite::{Prerequisite, TOOL_SEARCH_PATH};
 
 const BRIDGE_NAME: &str = "bridge0";
 /// The IPv6 address of the bridge, the counterpart of [`Network::BRIDGE_IPV4`].
@@ -26,7 +26,7 @@ const BRIDGE_IPV6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, 1);
 pub struct Network {
     hosts: Vec<Host>,
     /// The address at which the hosts reach the test.
-    test_address: IpAddr,
+    test_process_address: IpAddr,
     /// The network namespace that the thread was in before.
     original_netns: File,
     /// The namespace that contains the bridge.
@@ -55,7 +55,7 @@ impl Network {
     /// The caller is not root, or a tool is missing: the message says which.
     #[must_use]
     pub fn with_hosts(hosts: usize) -> Self {
-        Prerequisite::Namespaces.assert_declared();
+        Prerequisite::Namespaces.assert_required_by_test();
         assert!(
             rustix::process::geteuid().is_root(),
             "scenarios with network namespaces need root: run scripts/test as root, in a container with \
@@ -64,27 +64,27 @@ impl Network {
         let original_netns = File::open("/proc/thread-self/ns/net").expect("/proc is mounted");
         let hub = Namespace::with_network();
         enter_namespace(&File::open(hub.path("net")).expect("the holder runs"));
-        ip(&["link", "set", "lo", "up"]);
-        ip(&["link", "add", BRIDGE_NAME, "type", "bridge"]);
-        ip(&[
+        run_ip_command(&["link", "set", "lo", "up"]);
+        run_ip_command(&["link", "add", BRIDGE_NAME, "type", "bridge"]);
+        run_ip_command(&[
             "address",
             "add",
             &format!("{}/24", Self::BRIDGE_IPV4),
             "dev",
             BRIDGE_NAME,
         ]);
-        ip(&["link", "set", BRIDGE_NAME, "up"]);
+        run_ip_command(&["link", "set", BRIDGE_NAME, "up"]);
         Self {
             hosts: (0..hosts).map(Host::create).collect(),
-            test_address: Self::BRIDGE_IPV4.into(),
+            test_process_address: Self::BRIDGE_IPV4.into(),
             original_netns,
             _bridge_netns: hub,
         }
     }
 
     /// Adds another address at which the hosts reach the test.
-    pub(crate) fn add_test_address(&self, address: Ipv4Addr) {
-        ip(&["address", "add", &format!("{address}/24"), "dev", BRIDGE_NAME]);
+    pub(crate) fn add_test_process_address(&self, address: Ipv4Addr) {
+        run_ip_command(&["address", "add", &format!("{address}/24"), "dev", BRIDGE_NAME]);
     }
 
     /// Returns the host at `index`.
@@ -96,27 +96,27 @@ impl Network {
     /// Gives every host an IPv6 address, too.
     pub fn add_ipv6(&self) {
         let address = format!("{BRIDGE_IPV6}/64");
-        ip(&["address", "add", &address, "dev", BRIDGE_NAME, "nodad"]);
+        run_ip_command(&["address", "add", &address, "dev", BRIDGE_NAME, "nodad"]);
         for host in &self.hosts {
             let address = format!("{}/64", host.ipv6);
-            host.ip(&["address", "add", &address, "dev", "eth0", "nodad"]);
+            host.run_ip_command(&["address", "add", &address, "dev", "eth0", "nodad"]);
         }
     }
 
     /// Replaces every host's IPv4 address with an IPv6 address.
     pub fn change_to_ipv6(&mut self) {
         self.add_ipv6();
-        self.test_address = BRIDGE_IPV6.into();
+        self.test_process_address = BRIDGE_IPV6.into();
         for host in &mut self.hosts {
-            host.ip(&["-4", "address", "flush", "dev", "eth0"]);
+            host.run_ip_command(&["-4", "address", "flush", "dev", "eth0"]);
             host.address = host.ipv6.into();
         }
     }
 
     /// Returns the address at which the hosts reach the test.
     #[must_use]
-    pub fn test_address(&self) -> IpAddr {
-        self.test_address
+    pub fn test_process_address(&self) -> IpAddr {
+        self.test_process_address
     }
 
     /// Mounts `etc_dir` as `/etc` for processes that are started on a host from now on, so that they use its `resolv.conf`.
@@ -150,7 +150,7 @@ impl Network {
             {
                 let source = self.hosts[there].address.to_string();
                 // Drop packets at the receiver, so that the sender sees no error.
-                self.hosts[here].iptables(&["--append", "INPUT", "--source", &source, "--jump", "DROP"]);
+                self.hosts[here].run_iptables(&["--append", "INPUT", "--source", &source, "--jump", "DROP"]);
             }
         }
     }
@@ -162,7 +162,7 @@ impl Network {
     pub fn heal(&self) {
         self.hosts
             .iter()
-            .for_each(|host| host.iptables(&["--flush", "INPUT"]));
+            .for_each(|host| host.run_iptables(&["--flush", "INPUT"]));
     }
 }
 
@@ -212,10 +212,10 @@ impl Host {
     /// # Panics
     /// The program fails.
     #[must_use]
-    pub fn output(&self, program: &str, args: &[&str]) -> String {
+    pub fn run_command(&self, program: &str, args: &[&str]) -> String {
         let command = self.command_prefix();
         let before: Vec<&str> = command[1..].iter().map(String::as_str).collect();
-        run(&command[0], &[&before[..], &[program], args].concat())
+        run_command(&command[0], &[&before[..], &[program], args].concat())
     }
 
     /// Creates the host at `index`, and connects it with a veth pair to the bridge in the calling thread's namespace.
@@ -224,10 +224,10 @@ impl Host {
         let last = u8::try_from(index + 11).expect("few hosts");
         let address = Ipv4Addr::new(10, 77, 0, last);
         let (veth, holder) = (format!("host{index}"), namespace.pid().to_string());
-        ip(&[
+        run_ip_command(&[
             "link", "add", &veth, "type", "veth", "peer", "name", "eth0", "netns", &holder,
         ]);
-        ip(&["link", "set", &veth, "master", BRIDGE_NAME, "up"]);
+        run_ip_command(&["link", "set", &veth, "master", BRIDGE_NAME, "up"]);
         let host = Self {
             namespace,
             address: address.into(),
@@ -235,23 +235,23 @@ impl Host {
             etc_dir: None,
             disk: None,
         };
-        host.ip(&["address", "add", &format!("{address}/24"), "dev", "eth0"]);
-        host.ip(&["link", "set", "eth0", "up"]);
-        host.ip(&["link", "set", "lo", "up"]);
+        host.run_ip_command(&["address", "add", &format!("{address}/24"), "dev", "eth0"]);
+        host.run_ip_command(&["link", "set", "eth0", "up"]);
+        host.run_ip_command(&["link", "set", "lo", "up"]);
         host
     }
 
-    fn ip(&self, args: &[&str]) {
+    fn run_ip_command(&self, args: &[&str]) {
         self.run_net_tool("ip", args);
     }
 
-    fn iptables(&self, args: &[&str]) {
+    fn run_iptables(&self, args: &[&str]) {
         self.run_net_tool("iptables", &[&["--wait"], args].concat());
     }
 
     /// Runs `tool` in the host's network namespace, but with the machine's `/etc`, which Debian needs to locate some tools.
     fn run_net_tool(&self, tool: &str, args: &[&str]) {
-        let _ = run("nsenter", &[&[&self.nsenter_flag(), "--", tool], args].concat());
+        let _ = run_command("nsenter", &[&[&self.nsenter_flag(), "--", tool], args].concat());
     }
 
     fn nsenter_flag(&self) -> String {
@@ -264,14 +264,14 @@ fn enter_namespace(namespace: &File) {
         .expect("root may enter a network namespace");
 }
 
-fn ip(args: &[&str]) {
-    let _ = run("ip", args);
+fn run_ip_command(args: &[&str]) {
+    let _ = run_command("ip", args);
 }
 
-fn run(program: &str, args: &[&str]) -> String {
+fn run_command(program: &str, args: &[&str]) -> String {
     let output = Command::new(program)
         .args(args)
-        .env("PATH", TOOL_PATH)
+        .env("PATH", TOOL_SEARCH_PATH)
         .output()
         .unwrap_or_else(|error| panic!("{program}: {error} (on Debian: apt-get install iproute2 iptables)"));
     assert!(

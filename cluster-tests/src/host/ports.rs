@@ -17,7 +17,7 @@ const PORT_COUNT: u16 = 20_000;
 /// How long a list of the ports in use is reused. A starting node takes about as long to bind its reserved port.
 const PORT_LIST_LIFETIME: Duration = Duration::from_secs(1);
 
-static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
+static NEXT_PORT_OFFSET: AtomicU16 = AtomicU16::new(0);
 
 type Ports = Arc<HashSet<u16>>;
 
@@ -27,11 +27,11 @@ type Ports = Arc<HashSet<u16>>;
 /// # Panics
 /// No port is free.
 #[must_use]
-pub fn reserve() -> SocketAddr {
+pub fn reserve_port() -> SocketAddr {
     let ports_in_use = recent_ports_in_use();
     let start = std::process::id().wrapping_mul(7919) % u32::from(PORT_COUNT);
     for _ in 0..PORT_COUNT {
-        let step = u32::from(NEXT_OFFSET.fetch_add(1, Ordering::Relaxed));
+        let step = u32::from(NEXT_PORT_OFFSET.fetch_add(1, Ordering::Relaxed));
         let offset = u16::try_from((start + step) % u32::from(PORT_COUNT)).expect("below COUNT, a u16");
         let port = FIRST_PORT + offset;
         if !ports_in_use.contains(&port) {

@@ -47,7 +47,7 @@ impl Process {
     /// The process has exited.
     #[must_use]
     pub fn resident_kilobytes(self) -> u64 {
-        self.status_kilobytes("VmRSS:")
+        self.proc_status_kilobytes("VmRSS:")
     }
 
     /// Returns the peak resident memory of the process, in kilobytes.
@@ -55,12 +55,12 @@ impl Process {
     /// # Panics
     /// The process has exited.
     #[must_use]
-    pub fn peak_kilobytes(self) -> u64 {
-        self.status_kilobytes("VmHWM:")
+    pub fn peak_resident_kilobytes(self) -> u64 {
+        self.proc_status_kilobytes("VmHWM:")
     }
 
-    fn status_kilobytes(self, line: &str) -> u64 {
-        let size = self.status_field(line);
+    fn proc_status_kilobytes(self, line: &str) -> u64 {
+        let size = self.proc_status_field(line);
         let size = size.split_whitespace().next().and_then(|size| size.parse().ok());
         size.expect("a process that runs has memory")
     }
@@ -68,12 +68,12 @@ impl Process {
     /// Returns whether the process is stopped by SIGSTOP.
     #[must_use]
     pub fn is_stopped(self) -> bool {
-        self.status_field("State:").starts_with('T')
+        self.proc_status_field("State:").starts_with('T')
     }
 
     /// Returns the number of open files and sockets.
     #[must_use]
-    pub fn open_files(self) -> u64 {
+    pub fn open_file_count(self) -> u64 {
         let files = fs::read_dir(self.proc_path("fd")).map_or(0, Iterator::count);
         u64::try_from(files).expect("few files")
     }
@@ -93,7 +93,7 @@ impl Process {
         previous.current.expect("there is always a limit to open files")
     }
 
-    fn status_field(self, field: &str) -> String {
+    fn proc_status_field(self, field: &str) -> String {
         let status_field = fs::read_to_string(self.proc_path("status")).unwrap_or_default();
         let value = status_field.lines().find_map(|line| line.strip_prefix(field));
         value.unwrap_or_default().trim().to_owned()

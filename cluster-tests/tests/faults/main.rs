@@ -18,48 +18,51 @@ use cluster_tests::faults::run::NODE_COUNT;
 use cluster_tests::faults::{FaultKind, FaultPlan, FaultRun, Round};
 
 /// How long it takes if nobody says so: a little longer than it takes until each kind of fault has happened.
-const MINUTES: f64 = 2.0;
+const DEFAULT_RUN_MINUTES: f64 = 2.0;
 
 /// Around the table in README.md, beside this file.
-const TABLE_BEGINS: &str = "<!-- faults -->";
-const TABLE_ENDS: &str = "<!-- end -->";
+const TABLE_START_MARKER: &str = "<!-- faults -->";
+const TABLE_END_MARKER: &str = "<!-- end -->";
 
 /// A variable that `scripts/faults` sets.
-fn told<T: FromStr>(name: &str) -> Option<T> {
+fn parse_env_var<T: FromStr>(name: &str) -> Option<T> {
     let value = env::var(name).ok()?;
     let parsed = value.parse();
     Some(parsed.unwrap_or_else(|_| panic!("{name}={value} is no such value")))
 }
 
 /// Tells who waits for the test, which would keep it to itself.
-fn say(text: &str) {
+fn print_uncaptured(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
 /// Puts the table in the place of the former one.
-fn write_table(page: &str, table: &str) {
+fn replace_table_in_docs(page: &str, table: &str) {
     let text = std::fs::read_to_string(page).expect("the page can be read");
     let (before, rest) = text
-        .split_once(TABLE_BEGINS)
+        .split_once(TABLE_START_MARKER)
         .expect("the page has a place for the table");
-    let (_, after) = rest.split_once(TABLE_ENDS).expect("the place for the table ends");
-    let text = format!("{before}{TABLE_BEGINS}\n{table}{TABLE_ENDS}{after}");
+    let (_, after) = rest
+        .split_once(TABLE_END_MARKER)
+        .expect("the place for the table ends");
+    let text = format!("{before}{TABLE_START_MARKER}\n{table}{TABLE_END_MARKER}{after}");
     std::fs::write(page, text).expect("the page can be written");
 }
 
 #[tokio::test]
 async fn no_random_fault_breaks_a_promise() {
     cluster_tests::require!(Namespaces, FakeTime);
-    let seed: u64 = told("WEIR_FAULTS_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));
-    let time = Duration::from_secs_f64(60.0 * told("WEIR_FAULTS_MINUTES").unwrap_or(MINUTES));
-    let written = told::<String>("WEIR_FAULTS_PLAN").map(|file| {
+    let seed: u64 = parse_env_var("WEIR_FAULTS_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));
+    let time =
+        Duration::from_secs_f64(60.0 * parse_env_var("WEIR_FAULTS_MINUTES").unwrap_or(DEFAULT_RUN_MINUTES));
+    let written = parse_env_var::<String>("WEIR_FAULTS_PLAN").map(|file| {
         let plan = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
         let rounds = plan
             .lines()
             .map(|line| line.parse::<Round>().expect("a line of a plan"));
         rounds.collect::<Vec<_>>()
     });
-    say(&format!("random faults: again by scripts/faults --seed {seed}"));
+    print_uncaptured(&format!("random faults: again by scripts/faults --seed {seed}"));
 
     let began = Instant::now();
     let mut run = FaultRun::start(seed).await;
@@ -77,37 +80,39 @@ async fn no_random_fault_breaks_a_promise() {
     }
     let report = run.finish().await;
 
-    let (rounds, took) = (report.rounds, began.elapsed());
-    say(&format!("{rounds} rounds in {took:.0?}\n\n{report}"));
-    if let Some(([memory, files], [memory_last, files_last])) =
-        report.resource_usage.first().zip(report.resource_usage.last())
+    let (rounds, took) = (report.round_count, began.elapsed());
+    print_uncaptured(&format!("{rounds} rounds in {took:.0?}\n\n{report}"));
+    if let Some(([memory, files], [memory_last, files_last])) = report
+        .memory_kb_and_open_files
+        .first()
+        .zip(report.memory_kb_and_open_files.last())
     {
-        say(&format!(
+        print_uncaptured(&format!(
             "The first node had {memory} kB of memory and {files} open files after the first round, and {memory_last} kB and \
              {files_last} after the last"
         ));
     }
-    if let Some(page) = told::<String>("WEIR_FAULTS_PAGE") {
+    if let Some(page) = parse_env_var::<String>("WEIR_FAULTS_PAGE") {
         let (minutes, found) = (took.as_secs().div_ceil(60), report.violations.len());
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let run = format!(
             "{rounds} rounds in {minutes} minutes on {processors} CPUs, seed {seed}; violations: {found}."
         );
-        write_table(&page, &format!("{run}\n\n{report}"));
+        replace_table_in_docs(&page, &format!("{run}\n\n{report}"));
     }
     for kind in dealt {
-        let happened = report.confirmed_faults.get(&kind).copied().unwrap_or(0);
+        let happened = report.confirmed_fault_counts.get(&kind).copied().unwrap_or(0);
         assert!(
             happened > 0,
             "no `{}` ever happened: {:?}",
             kind.name(),
-            report.confirmed_faults
+            report.confirmed_fault_counts
         );
     }
     assert!(
         report.violations.is_empty(),
         "seed {seed}, logs in {:?}:\n{}",
-        report.logs,
+        report.log_directory,
         report.violations.join("\n")
     );
 }
@@ -119,7 +124,7 @@ async fn the_judge_sees_nodes_that_count_apart() {
         yaml.replace("name: gossip, mode: gossip", "name: gossip, mode: local")
             .replace("route: bucket,", "route: bucket, mode: local,")
     };
-    let mut run = FaultRun::start_with(0, apart).await;
+    let mut run = FaultRun::start_with_config_edit(0, apart).await;
     run.run_round(&Round::default()).await;
     let report = run.finish().await;
     for over in ["over: gossip", "over: bucket"] {

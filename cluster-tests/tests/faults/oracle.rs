@@ -7,15 +7,15 @@ use cluster_tests::faults::rules::TestRule;
 
 /// A window that starts at 0, with so many admissions through each node: the first node's first, and each some
 /// milliseconds after the one before.
-fn is_kept(subject: TestRule, through: &[u64], pause: u64, spells: &[FaultSpan]) -> bool {
+fn is_guarantee_kept(subject: TestRule, through: &[u64], pause: u64, spells: &[FaultSpan]) -> bool {
     let nodes = through.iter().enumerate();
     let nodes = nodes.flat_map(|(node, count)| (0..*count).map(move |_| node));
     let admissions: Vec<Admission> = (0..)
         .zip(nodes)
         .map(|(index, node)| Admission {
-            arrived_ms: index * pause,
-            sent_ms: index * pause,
-            node,
+            upstream_arrival_ms: index * pause,
+            sent_at_ms: index * pause,
+            node_index: node,
         })
         .collect();
     let place = WindowKey {
@@ -23,14 +23,14 @@ fn is_kept(subject: TestRule, through: &[u64], pause: u64, spells: &[FaultSpan])
         client: "client".to_owned(),
         start_ms: 0,
     };
-    check_window(&place, &admissions, spells, &[]).is_valid()
+    check_window(&place, &admissions, spells, &[]).is_within_guarantee()
 }
 
 /// Something that was wrong with the second node for the whole window.
-fn wrong(kind: FaultKind) -> FaultSpan {
+fn whole_window_fault(kind: FaultKind) -> FaultSpan {
     FaultSpan {
         kind,
-        node: 1,
+        node_index: 1,
         magnitude: 100,
         start_ms: 0,
         end_ms: 4_000,
@@ -40,18 +40,21 @@ fn wrong(kind: FaultKind) -> FaultSpan {
 #[test]
 fn bounded_nodes_may_never_exceed_the_limit_but_where_a_clock_is_far_off() {
     let limit = TestRule::Bounded.limit();
-    assert!(is_kept(TestRule::Bounded, &[limit], 1, &[]));
+    assert!(is_guarantee_kept(TestRule::Bounded, &[limit], 1, &[]));
     for kind in FaultKind::ALL {
-        let spells = [wrong(kind)];
-        assert!(is_kept(TestRule::Bounded, &[limit], 1, &spells), "{kind:?}");
-        let is_excused = kind == FaultKind::LargeSkew;
+        let spells = [whole_window_fault(kind)];
+        assert!(
+            is_guarantee_kept(TestRule::Bounded, &[limit], 1, &spells),
+            "{kind:?}"
+        );
+        let is_excused = kind == FaultKind::LargeClockSkew;
         assert_eq!(
-            is_kept(TestRule::Bounded, &[limit, 1], 1, &spells),
+            is_guarantee_kept(TestRule::Bounded, &[limit, 1], 1, &spells),
             is_excused,
             "{kind:?}"
         );
         assert!(
-            !is_kept(TestRule::Bounded, &[limit, limit + 1], 1, &spells),
+            !is_guarantee_kept(TestRule::Bounded, &[limit, limit + 1], 1, &spells),
             "{kind:?}"
         );
     }
@@ -60,21 +63,36 @@ fn bounded_nodes_may_never_exceed_the_limit_but_where_a_clock_is_far_off() {
 #[test]
 fn gossiping_nodes_may_exceed_the_limit_by_what_arrives_while_a_count_is_on_its_way() {
     let limit = TestRule::Gossip.limit();
-    assert!(is_kept(TestRule::Gossip, &[limit, 1], PROPAGATION_MS, &[]));
-    assert!(!is_kept(TestRule::Gossip, &[limit, 1], PROPAGATION_MS + 1, &[]));
-    assert!(!is_kept(TestRule::Gossip, &[limit, 2], PROPAGATION_MS, &[]));
+    assert!(is_guarantee_kept(
+        TestRule::Gossip,
+        &[limit, 1],
+        PROPAGATION_MS,
+        &[]
+    ));
+    assert!(!is_guarantee_kept(
+        TestRule::Gossip,
+        &[limit, 1],
+        PROPAGATION_MS + 1,
+        &[]
+    ));
+    assert!(!is_guarantee_kept(
+        TestRule::Gossip,
+        &[limit, 2],
+        PROPAGATION_MS,
+        &[]
+    ));
     // It takes longer where datagrams do.
-    assert!(is_kept(
+    assert!(is_guarantee_kept(
         TestRule::Gossip,
         &[limit, 1],
         PROPAGATION_MS + 200,
-        &[wrong(FaultKind::Delay)]
+        &[whole_window_fault(FaultKind::Delay)]
     ));
-    assert!(!is_kept(
+    assert!(!is_guarantee_kept(
         TestRule::Gossip,
         &[limit, 1],
         PROPAGATION_MS + 201,
-        &[wrong(FaultKind::Delay)]
+        &[whole_window_fault(FaultKind::Delay)]
     ));
 }
 
@@ -82,26 +100,31 @@ fn gossiping_nodes_may_exceed_the_limit_by_what_arrives_while_a_count_is_on_its_
 fn each_side_of_a_cut_may_admit_the_limit_and_a_node_that_stands_still_may_not() {
     let limit = TestRule::Gossip.limit();
     let both = [limit, limit];
-    assert!(is_kept(
+    assert!(is_guarantee_kept(
         TestRule::Gossip,
         &both,
         100,
-        &[wrong(FaultKind::Partition)]
+        &[whole_window_fault(FaultKind::Partition)]
     ));
-    assert!(!is_kept(
+    assert!(!is_guarantee_kept(
         TestRule::Gossip,
         &[limit, limit + 4],
         100,
-        &[wrong(FaultKind::Partition)]
+        &[whole_window_fault(FaultKind::Partition)]
     ));
-    assert!(!is_kept(TestRule::Gossip, &both, 100, &[wrong(FaultKind::Pause)]));
+    assert!(!is_guarantee_kept(
+        TestRule::Gossip,
+        &both,
+        100,
+        &[whole_window_fault(FaultKind::Pause)]
+    ));
     let before = FaultSpan {
         start_ms: 100_000,
         end_ms: 200_000,
-        ..wrong(FaultKind::Partition)
+        ..whole_window_fault(FaultKind::Partition)
     };
     assert!(
-        !is_kept(TestRule::Gossip, &both, 100, &[before]),
+        !is_guarantee_kept(TestRule::Gossip, &both, 100, &[before]),
         "that was another window"
     );
 }
@@ -109,18 +132,23 @@ fn each_side_of_a_cut_may_admit_the_limit_and_a_node_that_stands_still_may_not()
 #[test]
 fn local_nodes_may_admit_the_limit_in_each_of_their_lives() {
     let limit = TestRule::Local.limit();
-    assert!(is_kept(TestRule::Local, &[limit, limit, limit], 1, &[]));
-    assert!(!is_kept(TestRule::Local, &[limit - 1, limit + 1], 1, &[]));
-    assert!(is_kept(
+    assert!(is_guarantee_kept(TestRule::Local, &[limit, limit, limit], 1, &[]));
+    assert!(!is_guarantee_kept(
+        TestRule::Local,
+        &[limit - 1, limit + 1],
+        1,
+        &[]
+    ));
+    assert!(is_guarantee_kept(
         TestRule::Local,
         &[limit, 2 * limit],
         1,
-        &[wrong(FaultKind::Kill)]
+        &[whole_window_fault(FaultKind::Kill)]
     ));
-    assert!(!is_kept(
+    assert!(!is_guarantee_kept(
         TestRule::Local,
         &[limit, 2 * limit + 1],
         1,
-        &[wrong(FaultKind::Kill)]
+        &[whole_window_fault(FaultKind::Kill)]
     ));
 }

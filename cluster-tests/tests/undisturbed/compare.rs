@@ -5,11 +5,11 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::ALONE;
+use crate::SERIAL_TEST_LOCK;
 
-fn compare(args: &[&str]) -> Vec<Value> {
+fn run_weir_compare(args: &[&str]) -> Vec<Value> {
     let args = [&["compare", "--json"], args].concat();
-    let output = binary::run(&args);
+    let output = binary::run_weir(&args);
     assert!(output.status.success(), "{output:?}");
     let comparison: Value = serde_json::from_slice(&output.stdout).expect("one JSON document");
     comparison["runs"].as_array().expect("a list").clone()
@@ -23,12 +23,12 @@ fn number(run: &Value, key: &str) -> f64 {
 
 #[test]
 fn local_nodes_admit_the_limit_each_and_bounded_ones_admit_it_once() {
-    let _alone = ALONE.blocking_lock();
+    let _alone = SERIAL_TEST_LOCK.blocking_lock();
     let directory = tempfile::tempdir().expect("the temporary directory is writable");
     let page = directory.path().join("page.html");
     let page = page.to_str().expect("a printable path");
     // The traffic ends a second before the window, so that a late request is not decided in the next one.
-    let runs = compare(&[
+    let runs = run_weir_compare(&[
         "--nodes",
         "3",
         "--limit",
@@ -83,8 +83,8 @@ fn local_nodes_admit_the_limit_each_and_bounded_ones_admit_it_once() {
 
 #[test]
 fn what_is_to_break_breaks_and_bounded_nodes_still_admit_no_more() {
-    let _alone = ALONE.blocking_lock();
-    let runs = compare(&[
+    let _alone = SERIAL_TEST_LOCK.blocking_lock();
+    let runs = run_weir_compare(&[
         "--modes",
         "bounded",
         "--limit",
@@ -116,16 +116,20 @@ fn what_is_to_break_breaks_and_bounded_nodes_still_admit_no_more() {
 
 #[tokio::test]
 async fn a_running_cluster_is_switched_to_each_mode_and_back() {
-    let _alone = ALONE.lock().await;
-    let cluster = Cluster::with_limit(30).nodes(2).limit(30, "2s").start().await;
+    let _alone = SERIAL_TEST_LOCK.lock().await;
+    let cluster = Cluster::with_limit(30)
+        .node_count(2)
+        .rate_limit(30, "2s")
+        .start()
+        .await;
     let targets: Vec<_> = cluster
-        .addresses()
+        .proxy_addresses()
         .iter()
         .map(|node| format!("http://{node}"))
         .collect();
-    let (targets, admin) = (targets.join(","), cluster.nodes[0].admin().to_string());
+    let (targets, admin) = (targets.join(","), cluster.nodes[0].admin_address().to_string());
     let runs = tokio::task::spawn_blocking(move || {
-        compare(&[
+        run_weir_compare(&[
             "--target",
             &targets,
             "--admin",
@@ -143,13 +147,17 @@ async fn a_running_cluster_is_switched_to_each_mode_and_back() {
     let runs = runs.await.expect("it does not panic");
     assert_eq!(number(&runs[0], "ratio"), 2.0, "{runs:?}");
     assert!(number(&runs[1], "ratio") < 2.0, "{runs:?}");
-    comes_to(&cluster.nodes[1], "gossip").await;
+    await_sync_mode(&cluster.nodes[1], "gossip").await;
 }
 
 #[tokio::test]
 async fn a_comparison_that_loses_its_terminal_switches_the_cluster_back() {
-    let _alone = ALONE.lock().await;
-    let cluster = Cluster::with_limit(30).nodes(2).limit(30, "2s").start().await;
+    let _alone = SERIAL_TEST_LOCK.lock().await;
+    let cluster = Cluster::with_limit(30)
+        .node_count(2)
+        .rate_limit(30, "2s")
+        .start()
+        .await;
     // Under `nohup` these tests have the signal ignored, which is for the command to respect.
     let mut compare = Command::new("env")
         .arg("--default-signal=HUP")
@@ -163,23 +171,23 @@ async fn a_comparison_that_loses_its_terminal_switches_the_cluster_back() {
             "--duration",
             "1m",
         ])
-        .args(["--target", &format!("http://{}", cluster.addresses()[0])])
-        .args(["--admin", &cluster.nodes[0].admin().to_string()])
+        .args(["--target", &format!("http://{}", cluster.proxy_addresses()[0])])
+        .args(["--admin", &cluster.nodes[0].admin_address().to_string()])
         .kill_on_drop(true)
         .spawn()
         .expect("the weir binary starts");
-    comes_to(&cluster.nodes[1], "local").await;
+    await_sync_mode(&cluster.nodes[1], "local").await;
     let pid = compare.id().and_then(|pid| Pid::from_raw(pid.try_into().ok()?));
     kill_process(pid.expect("it runs"), Signal::HUP).expect("it runs");
     let status = compare.wait().await.expect("it ends");
     assert!(!status.success(), "nothing was compared");
-    comes_to(&cluster.nodes[1], "gossip").await;
+    await_sync_mode(&cluster.nodes[1], "gossip").await;
 }
 
 /// Waits until `node` has heard that the cluster counts in `mode`: the comparison switches another one.
-async fn comes_to(node: &Node, mode: &str) {
+async fn await_sync_mode(node: &Node, mode: &str) {
     wait_until(mode, DEADLINE, async || {
-        match &node.json("/v1/peers").await?["self"]["mode"] {
+        match &node.fetch_admin_json("/v1/peers").await?["self"]["mode"] {
             found if found == mode => Ok(()),
             found => Err(found.to_string()),
         }
@@ -202,7 +210,7 @@ fn what_cannot_be_compared_is_refused_with_the_reason() {
         ),
     ];
     for (args, reason) in refused {
-        let output = binary::run(&[&["compare"], args].concat());
+        let output = binary::run_weir(&[&["compare"], args].concat());
         let message = String::from_utf8_lossy(&output.stderr);
         assert!(
             !output.status.success() && message.contains(reason),

@@ -8,12 +8,12 @@ use cluster_tests::{DEADLINE, binary, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::ALONE;
+use crate::SERIAL_TEST_LOCK;
 
 #[test]
 fn the_demo_admits_three_times_the_limit_in_local_mode_and_once_in_bounded_mode() {
-    let _alone = ALONE.blocking_lock();
-    let output = binary::run(&["demo", "--json"]);
+    let _alone = SERIAL_TEST_LOCK.blocking_lock();
+    let output = binary::run_weir(&["demo", "--json"]);
     assert!(output.status.success(), "{output:?}");
     let report: Value = serde_json::from_slice(&output.stdout).expect("one JSON document");
     let run = |mode: &str, pattern: &str, limit: u64, window: &str, admitted: u64| {
@@ -44,8 +44,8 @@ fn the_demo_admits_three_times_the_limit_in_local_mode_and_once_in_bounded_mode(
 
 #[test]
 fn the_demo_shows_each_response_and_a_table() {
-    let _alone = ALONE.blocking_lock();
-    let output = binary::run(&["demo", "--nodes", "2", "--limit", "3/hour"]);
+    let _alone = SERIAL_TEST_LOCK.blocking_lock();
+    let output = binary::run_weir(&["demo", "--nodes", "2", "--limit", "3/hour"]);
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
     // Three modes, each with 2·3 + 3 requests one after the other.
@@ -64,7 +64,7 @@ fn the_demo_shows_each_response_and_a_table() {
 
 #[test]
 fn a_limit_that_the_demo_cannot_show_in_time_is_refused_with_the_reason() {
-    let output = binary::run(&["demo", "--limit", "1000000/hour"]);
+    let output = binary::run_weir(&["demo", "--limit", "1000000/hour"]);
     assert!(!output.status.success());
     let message = String::from_utf8_lossy(&output.stderr);
     assert!(message.contains("1000000"), "{message}");
@@ -73,7 +73,7 @@ fn a_limit_that_the_demo_cannot_show_in_time_is_refused_with_the_reason() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_demo_that_is_interrupted_or_killed_leaves_no_process_behind() {
-    let _alone = ALONE.lock().await;
+    let _alone = SERIAL_TEST_LOCK.lock().await;
     for signal in [Signal::INT, Signal::TERM, Signal::HUP, Signal::KILL] {
         // Under `nohup` these tests have it ignored, which is for the demo to respect.
         let mut demo = Command::new("env")

@@ -13,4 +13,4 @@ mod undisturbed {
 }
 
 /// Held by whoever runs.
-static ALONE: Mutex<()> = Mutex::const_new(());
+static SERIAL_TEST_LOCK: Mutex<()> = Mutex::const_new(());

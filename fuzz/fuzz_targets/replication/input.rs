@@ -7,7 +7,7 @@ use arbitrary::{Result, Unstructured};
 use weir_core::bounded::{TokenReply, TokenRequest, replica_hash};
 use weir_core::gossip::codec;
 use weir_core::gossip::codec::{
-    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_MAX, Grant, Interval,
+    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_PER_ROW_MAX, Grant, Interval,
     ReceivedInterval, Transfer, TransferKind,
 };
 use weir_core::replica::{Generation, ReplicaId};
@@ -208,7 +208,7 @@ fn transfers(u: &mut Unstructured<'_>, peers: &Peers, wall: UnixMillis) -> Resul
 /// Mostly none; to this node, to its peers, and to whomever.
 fn grants(u: &mut Unstructured<'_>, peers: &Peers) -> Result<Vec<Grant>> {
     let count = usize::from(u.arbitrary::<u8>()?).saturating_sub(236);
-    let mut grants = (0..count.min(GRANTS_MAX))
+    let mut grants = (0..count.min(GRANTS_PER_ROW_MAX))
         .map(|_| {
             Ok(Grant {
                 taker: if u.arbitrary()? {

@@ -21,11 +21,11 @@ impl TokenDigest {
 /// Returns whether a browser sent the request on behalf of a page from another origin.
 fn is_cross_origin(headers: &HeaderMap) -> bool {
     cross_site::is_cross_origin(headers)
-        && !cross_site::is_followed_link(headers)
+        && !cross_site::is_link_navigation(headers)
         && !cross_site::is_same_origin(headers)
 }
 
-fn has_token(headers: &HeaderMap, token: &TokenDigest) -> bool {
+fn has_valid_token(headers: &HeaderMap, token: &TokenDigest) -> bool {
     let credentials = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
     let bearer = credentials.and_then(|value| value.split_at_checked("Bearer ".len()));
     bearer.is_some_and(|(scheme, given)| {
@@ -37,7 +37,7 @@ fn has_token(headers: &HeaderMap, token: &TokenDigest) -> bool {
 /// Returns the error response for a request that may not access `/v1/`, or `None` if it may.
 pub(super) fn check_access(token: Option<&TokenDigest>, headers: &HeaderMap) -> Option<AdminResponse> {
     match token {
-        Some(token) => (!has_token(headers, token)).then(unauthorized),
+        Some(token) => (!has_valid_token(headers, token)).then(unauthorized),
         None if is_cross_origin(headers) => Some(error_response(
             StatusCode::FORBIDDEN,
             "cross-origin browser requests require an admin token: set `admin.token`, or use the `weir` CLI or curl",

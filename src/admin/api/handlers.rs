@@ -13,19 +13,19 @@ use weir_core::replica::NodeId;
 
 use super::auth::TokenDigest;
 use super::request::{
-    EndpointCall, ROWS_MAX, read_body, read_client, read_client_query, read_json, read_limit_query,
-    read_limits_change, read_mode, read_ranking_query,
+    EndpointCall, RESPONSE_ROWS_MAX, parse_client_override_query, parse_row_limit_and_sort,
+    parse_row_limit_query, parse_sync_mode, read_body, read_json, read_limits_change, read_reset_request,
 };
-use super::response::{AdminResponse, ApiError, ApiResult, error_response, json, ok, respond};
+use super::response::{AdminResponse, ApiError, ApiResult, error_response, json_response, ok, respond};
 use crate::audit;
-use crate::limits::client_overrides::{self, ClientChange, apply, lift_ban};
-use crate::limits::counter_rows::TableScanner;
-use crate::limits::peer_state::{Survey, traffic};
+use crate::limits::client_overrides::{self, ClientChange, apply_client_change, lift_ban};
+use crate::limits::counter_rows::CounterTableScanner;
+use crate::limits::peer_state::{Survey, request_counts_by_node};
 use crate::limits::preview::preview;
-use crate::limits::ranking::{money_rules, most_used};
+use crate::limits::ranking::{money_rule_names, rank_most_used_limits};
 use crate::limits::usage_report::ReportCache;
 use crate::limits::{bans, client_lookup};
-use crate::metrics::scrape::{CONTENT_TYPE, Scrape, encode_text};
+use crate::metrics::scrape::{CONTENT_TYPE, ScrapeEncoder, encode_text};
 use crate::node::{AdminError, LimitsChange, Node, require_client_admin};
 use crate::views::{ReadinessView, UnbanView, UnitsView};
 
@@ -33,8 +33,8 @@ use crate::views::{ReadinessView, UnbanView, UnitsView};
 pub(crate) struct Api {
     pub(super) node: Arc<dyn Node>,
     pub(super) token: Option<TokenDigest>,
-    scanner: TableScanner,
-    report_cache: ReportCache,
+    counter_scanner: CounterTableScanner,
+    usage_report_cache: ReportCache,
 }
 
 impl Api {
@@ -42,8 +42,8 @@ impl Api {
         Self {
             node,
             token: token.map(|token| TokenDigest::new(token.as_bytes())),
-            scanner: TableScanner::new(),
-            report_cache: ReportCache::default(),
+            counter_scanner: CounterTableScanner::new(),
+            usage_report_cache: ReportCache::default(),
         }
     }
 
@@ -54,36 +54,42 @@ impl Api {
         } else {
             StatusCode::SERVICE_UNAVAILABLE
         };
-        json(status, &ReadinessView { ready, missing })
+        json_response(status, &ReadinessView { ready, missing })
     }
 
     pub(super) fn metrics(&self) -> AdminResponse {
-        match encode_text(NodeCollector(Arc::clone(&self.node))) {
+        match encode_text(NodeMetricsCollector(Arc::clone(&self.node))) {
             Ok(text) => respond(StatusCode::OK, CONTENT_TYPE, text),
             Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, error),
         }
     }
 
-    pub(super) fn money_rules(&self) -> AdminResponse {
-        let money_rules = money_rules(&*self.node);
+    pub(super) fn list_money_rules(&self) -> AdminResponse {
+        let money_rules = money_rule_names(&*self.node);
         ok(&UnitsView { money_rules })
     }
 
     /// Returns the active configuration. Runs on a blocking thread, because with 100,000 consumers it would delay liveness
     /// probes.
-    pub(super) async fn config(&self) -> ApiResult {
+    pub(super) async fn get_config(&self) -> ApiResult {
         let node = Arc::clone(&self.node);
         let response = tokio::task::spawn_blocking(move || ok(&node.config())).await;
         response.map_err(|error| ApiError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
     }
 
-    pub(super) fn audit(&self) -> AdminResponse {
-        ok(&audit::view(&self.node.audit(), self.node.limiter()))
+    pub(super) fn get_over_admission_audit(&self) -> AdminResponse {
+        ok(&audit::audit_view(&self.node.audit(), self.node.limiter()))
     }
 
-    pub(super) async fn limits(&self, call: EndpointCall) -> ApiResult {
-        let (max_rows, order) = read_ranking_query(&call.query).map_err(AdminError::Invalid)?;
-        Ok(ok(&most_used(&self.node, &self.scanner, max_rows, order).await))
+    pub(super) async fn list_most_used_limits(&self, call: EndpointCall) -> ApiResult {
+        let (max_rows, order) = parse_row_limit_and_sort(&call.query).map_err(AdminError::Invalid)?;
+        Ok(ok(&rank_most_used_limits(
+            &self.node,
+            &self.counter_scanner,
+            max_rows,
+            order,
+        )
+        .await))
     }
 
     /// Returns the state of all limits of the client in the `name` parameter.
@@ -91,7 +97,7 @@ impl Api {
         let mut parameters = form_urlencoded::parse(call.query.as_bytes());
         match (parameters.next(), parameters.next()) {
             (Some((name, client)), None) if name == "name" && !client.is_empty() => Ok(ok(
-                &client_lookup::report(&self.node, &self.scanner, &client).await,
+                &client_lookup::report(&self.node, &self.counter_scanner, &client).await,
             )),
             _ => Err(ApiError(
                 StatusCode::BAD_REQUEST,
@@ -104,7 +110,8 @@ impl Api {
         if matches!(*call.request.method(), Method::GET | Method::HEAD) {
             return Ok(ok(&self.node.mode()));
         }
-        let mode = read_mode(&read_body(call.request.into_body()).await?).map_err(AdminError::Invalid)?;
+        let mode =
+            parse_sync_mode(&read_body(call.request.into_body()).await?).map_err(AdminError::Invalid)?;
         Ok(ok(&self.node.set_mode(mode).await?))
     }
 
@@ -132,12 +139,14 @@ impl Api {
     pub(super) async fn preview(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let (change, _) = read_limits_change(request).await?;
         let windows = self.node.windows_after(&rule, change)?;
-        Ok(ok(&preview(&self.node, &self.scanner, &rule, windows).await?))
+        Ok(ok(
+            &preview(&self.node, &self.counter_scanner, &rule, windows).await?
+        ))
     }
 
     pub(super) async fn reset(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let caller = request.extensions().get().copied();
-        let client = read_client(request).await?;
+        let client = read_reset_request(request).await?;
         let mut view = self.node.reset(&rule, client.clone()).await?;
         view.is_counted |= lift_ban(&*self.node, &rule, &client, caller).await?.is_some();
         Ok(ok(&view))
@@ -145,7 +154,7 @@ impl Api {
 
     pub(super) async fn unban(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let caller = request.extensions().get().copied();
-        let client = read_client(request).await?;
+        let client = read_reset_request(request).await?;
         let lifted = lift_ban(&*self.node, &rule, &client, caller).await;
         let automatic = self.node.unban(&rule, client).await;
         Ok(ok(&match lifted? {
@@ -159,76 +168,85 @@ impl Api {
     }
 
     /// Changes the runtime limits of one client, or bans it.
-    pub(super) async fn change_client(&self, call: EndpointCall) -> ApiResult {
+    pub(super) async fn override_or_ban_client(&self, call: EndpointCall) -> ApiResult {
         let caller = call.request.extensions().get().copied();
         let (change, example) = match *call.request.method() {
             Method::POST => (ClientChange::Ban, r#"{"client":"acme","seconds":3600}"#),
             Method::DELETE => (ClientChange::Unset, ""),
-            Method::PATCH => (ClientChange::Merge, r#"{"client":"acme","windows":["12/month"]}"#),
-            _ => (ClientChange::Set, r#"{"client":"acme","windows":["12/month"]}"#),
+            Method::PATCH => (
+                ClientChange::MergeLimits,
+                r#"{"client":"acme","windows":["12/month"]}"#,
+            ),
+            _ => (
+                ClientChange::SetLimits,
+                r#"{"client":"acme","windows":["12/month"]}"#,
+            ),
         };
         let request = match change {
-            ClientChange::Unset => read_client_query(&call.query)?,
+            ClientChange::Unset => parse_client_override_query(&call.query)?,
             _ => read_json(call.request.into_body(), example).await?,
         };
-        let applied = apply(&*self.node, &call.rule, (change, request), caller).await?;
+        let applied = apply_client_change(&*self.node, &call.rule, (change, request), caller).await?;
         Ok(ok(&applied))
     }
 
-    pub(super) async fn overrides(&self, call: EndpointCall) -> ApiResult {
-        let max_rows = read_limit_query(&call.query, OVERRIDES_MAX)?;
-        let list = move |limiter: &Limiter, now| client_overrides::list(limiter, now, max_rows);
-        let (mut view, keys) = self.scanner.run(&self.node, list).await;
+    pub(super) async fn list_client_overrides(&self, call: EndpointCall) -> ApiResult {
+        let max_rows = parse_row_limit_query(&call.query, OVERRIDES_MAX)?;
+        let list = move |limiter: &Limiter, now| client_overrides::list_overrides(limiter, now, max_rows);
+        let (mut view, keys) = self.counter_scanner.run(&self.node, list).await;
         let mut survey = Survey::default();
-        survey.find_names(&self.node, keys.clone()).await;
+        survey.find_client_names(&self.node, keys.clone()).await;
         for (it, (_, key)) in view.overrides.iter_mut().zip(keys) {
             it.name = it.name.take().or_else(|| survey.name(self.node.limiter(), key));
         }
         Ok(ok(&view))
     }
 
-    pub(super) async fn usage(&self, call: EndpointCall) -> ApiResult {
-        let page = self.report_cache.page(&self.node, &self.scanner, &call.query);
+    pub(super) async fn get_usage_report(&self, call: EndpointCall) -> ApiResult {
+        let page = self
+            .usage_report_cache
+            .page(&self.node, &self.counter_scanner, &call.query);
         Ok(ok(&page.await?))
     }
 
-    pub(super) async fn traffic(&self) -> ApiResult {
+    pub(super) async fn get_traffic_stats(&self) -> ApiResult {
         let admin = require_client_admin(&*self.node)?;
-        Ok(ok(&traffic(admin, self.node.now()).await))
+        Ok(ok(&request_counts_by_node(admin, self.node.now()).await))
     }
 
-    pub(super) async fn bans(&self, call: EndpointCall) -> ApiResult {
-        let max_rows = read_limit_query(&call.query, ROWS_MAX)?;
-        Ok(ok(&bans::list(&self.node, &self.scanner, max_rows).await))
+    pub(super) async fn list_bans(&self, call: EndpointCall) -> ApiResult {
+        let max_rows = parse_row_limit_query(&call.query, RESPONSE_ROWS_MAX)?;
+        Ok(ok(&bans::list(&self.node, &self.counter_scanner, max_rows).await))
     }
 
-    pub(super) async fn roster(&self) -> ApiResult {
+    pub(super) async fn get_roster(&self) -> ApiResult {
         Ok(ok(&self.node.roster().await.map_err(AdminError::Unavailable)?))
     }
 
     pub(super) async fn forget_node(&self, call: EndpointCall) -> ApiResult {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
-        struct ForgetRequest {
+        struct ForgetNodeRequest {
             node: NodeId,
         }
-        let ForgetRequest { node } = read_json(call.request.into_body(), "{\"node\":\"NODE_ID\"}").await?;
+        let ForgetNodeRequest { node } =
+            read_json(call.request.into_body(), "{\"node\":\"NODE_ID\"}").await?;
         Ok(ok(&self.node.forget(node).await?))
     }
 }
 
 /// Collects the metrics of a node for a Prometheus scrape.
-struct NodeCollector(Arc<dyn Node>);
+struct NodeMetricsCollector(Arc<dyn Node>);
 
-impl fmt::Debug for NodeCollector {
+impl fmt::Debug for NodeMetricsCollector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Scraped")
     }
 }
 
-impl Collector for NodeCollector {
+impl Collector for NodeMetricsCollector {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut scrape = Scrape(encoder);
+        let mut scrape = ScrapeEncoder(encoder);
         self.0.metrics().add_to(&mut scrape)?;
         self.0.add_metrics(&mut scrape)
     }

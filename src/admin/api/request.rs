@@ -20,12 +20,12 @@ use crate::{AdminError, LimitsChange};
 pub(super) const BODY_BYTES_MAX: usize = 16 << 10;
 
 /// The default number of keys in `/v1/limits`.
-pub(super) const ROWS_DEFAULT: usize = 100;
+pub(super) const RESPONSE_ROWS_DEFAULT: usize = 100;
 
-pub(super) const ROWS_MAX: usize = 1000;
+pub(super) const RESPONSE_ROWS_MAX: usize = 1000;
 
 /// The maximum duration of a temporary limit change. Longer changes belong in the configuration.
-const OVERRIDE_SECS_MAX: u64 = 30 * 86_400;
+const OVERRIDE_TTL_SECS_MAX: u64 = 30 * 86_400;
 
 /// A request to an endpoint.
 pub(super) struct EndpointCall {
@@ -44,8 +44,8 @@ pub(super) async fn read_limits_change(
     let amends = request.method() == Method::PATCH;
     let expected = "{\"windows\":[\"5/minute\"]}";
     let WindowsRequest { windows, seconds } = read_json(request.into_body(), expected).await?;
-    if seconds.is_some_and(|seconds| !(1..=OVERRIDE_SECS_MAX).contains(&seconds)) {
-        let message = format!("`seconds` must be between 1 and {OVERRIDE_SECS_MAX}");
+    if seconds.is_some_and(|seconds| !(1..=OVERRIDE_TTL_SECS_MAX).contains(&seconds)) {
+        let message = format!("`seconds` must be between 1 and {OVERRIDE_TTL_SECS_MAX}");
         return Err(AdminError::Invalid(message).into());
     }
     let change = if amends {
@@ -57,7 +57,7 @@ pub(super) async fn read_limits_change(
 }
 
 /// Reads `client=NAME` or `key=HEX`.
-pub(super) fn read_client_query(query: &str) -> Result<OverrideRequest, AdminError> {
+pub(super) fn parse_client_override_query(query: &str) -> Result<OverrideRequest, AdminError> {
     let mut request = OverrideRequest::default();
     for (name, value) in form_urlencoded::parse(query.as_bytes()) {
         match &*name {
@@ -72,7 +72,7 @@ pub(super) fn read_client_query(query: &str) -> Result<OverrideRequest, AdminErr
     Ok(request)
 }
 
-pub(super) async fn read_client(request: Request<RequestBody>) -> ApiResult<ResetRequest> {
+pub(super) async fn read_reset_request(request: Request<RequestBody>) -> ApiResult<ResetRequest> {
     read_json(request.into_body(), "{\"client\":\"203.0.113.7\"}").await
 }
 
@@ -94,8 +94,8 @@ pub(super) async fn read_body(body: RequestBody) -> ApiResult<Bytes> {
 }
 
 /// Parses `limit=N` and `sort=share`. Rejects other parameters, so that a typo does not go unnoticed.
-pub(super) fn read_ranking_query(query: &str) -> Result<(usize, SortOrder), String> {
-    let (mut max_rows, mut order) = (ROWS_DEFAULT, SortOrder::Hits);
+pub(super) fn parse_row_limit_and_sort(query: &str) -> Result<(usize, SortOrder), String> {
+    let (mut max_rows, mut order) = (RESPONSE_ROWS_DEFAULT, SortOrder::Hits);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         if let Some(sort) = parameter.strip_prefix("sort=") {
             order = match sort {
@@ -109,33 +109,33 @@ pub(super) fn read_ranking_query(query: &str) -> Result<(usize, SortOrder), Stri
         let number = number.ok_or_else(|| {
             format!("unknown parameter `{parameter}`: supported parameters are `limit=N` and `sort=share`")
         })?;
-        max_rows = read_limit(number, ROWS_MAX)?;
+        max_rows = parse_row_limit(number, RESPONSE_ROWS_MAX)?;
     }
     Ok((max_rows, order))
 }
 
 /// Reads a query whose only parameter is an optional `limit=N`.
-pub(super) fn read_limit_query(query: &str, max: usize) -> Result<usize, AdminError> {
+pub(super) fn parse_row_limit_query(query: &str, max: usize) -> Result<usize, AdminError> {
     let count = match query {
-        "" => Ok(ROWS_DEFAULT),
+        "" => Ok(RESPONSE_ROWS_DEFAULT),
         query => match query.strip_prefix("limit=") {
-            Some(number) => read_limit(number, max),
+            Some(number) => parse_row_limit(number, max),
             None => Err("the only supported parameter is `limit=N`".to_owned()),
         },
     };
     count.map_err(AdminError::Invalid)
 }
 
-fn read_limit(text: &str, max: usize) -> Result<usize, String> {
+fn parse_row_limit(text: &str, max: usize) -> Result<usize, String> {
     let number = text.parse().ok().filter(|number| (1..=max).contains(number));
     number.ok_or_else(|| format!("`limit` must be between 1 and {max}"))
 }
 
 /// Reads `{"mode":"local"}`, or `local` as plain text.
-pub(super) fn read_mode(body: &[u8]) -> Result<SyncMode, String> {
+pub(super) fn parse_sync_mode(body: &[u8]) -> Result<SyncMode, String> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct ModeRequest {
+    struct SetSyncModeRequest {
         mode: String,
     }
     let text = std::str::from_utf8(body).map_err(|_| "request body is not valid UTF-8")?;
@@ -143,7 +143,9 @@ pub(super) fn read_mode(body: &[u8]) -> Result<SyncMode, String> {
     if name.starts_with('{') {
         let expected = r#"expected {"mode":"local"}, `gossip` or `bounded`"#;
         let invalid = |error| format!("invalid request body: {error}; {expected}");
-        name = serde_json::from_str::<ModeRequest>(&name).map_err(invalid)?.mode;
+        name = serde_json::from_str::<SetSyncModeRequest>(&name)
+            .map_err(invalid)?
+            .mode;
     }
     name.parse().map_err(|error: RuleError| error.to_string())
 }

@@ -32,11 +32,11 @@ impl From<AdminError> for ApiError {
 
 /// Returns a 200 response with `body` as JSON.
 pub(super) fn ok(body: &impl Serialize) -> AdminResponse {
-    json(StatusCode::OK, body)
+    json_response(StatusCode::OK, body)
 }
 
-pub(super) fn page() -> AdminResponse {
-    let mut response = respond(StatusCode::OK, page::CONTENT_TYPE, page::PAGE.to_owned());
+pub(super) fn status_page_response() -> AdminResponse {
+    let mut response = respond(StatusCode::OK, page::CONTENT_TYPE, page::PAGE_HTML.to_owned());
     page::add_security_headers(response.headers_mut());
     response
 }
@@ -66,10 +66,10 @@ pub(super) fn wrong_method(method: &Method, allowed: &'static str) -> AdminRespo
 
 pub(super) fn error_response(status: StatusCode, message: impl Display) -> AdminResponse {
     let message = message.to_string();
-    json(status, &ErrorView { message })
+    json_response(status, &ErrorView { message })
 }
 
-pub(super) fn json(status: StatusCode, body: &impl Serialize) -> AdminResponse {
+pub(super) fn json_response(status: StatusCode, body: &impl Serialize) -> AdminResponse {
     match serde_json::to_string(body) {
         // The body is often printed to a terminal.
         Ok(text) => respond(status, "application/json", sanitize_json(&text).into_owned()),

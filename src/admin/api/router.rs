@@ -13,12 +13,14 @@ use hyper::body::{Body, Incoming};
 use super::auth::check_access;
 use super::handlers::Api;
 use super::request::{EndpointCall, RequestBody};
-use super::response::{AdminResponse, ApiError, ApiResult, error_response, json, ok, page, wrong_method};
+use super::response::{
+    AdminResponse, ApiError, ApiResult, error_response, json_response, ok, status_page_response, wrong_method,
+};
 use Handler::{Async, Immediate};
 
 /// The path, the allowed methods and the handler of each endpoint.
 pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
-    ("/", READ_METHODS, Immediate(|_| page())),
+    ("/", READ_METHODS, Immediate(|_| status_page_response())),
     (
         "/livez",
         READ_METHODS,
@@ -44,7 +46,7 @@ pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
     (
         "/v1/limits",
         READ_METHODS,
-        Async(|api, call| Box::pin(api.limits(call))),
+        Async(|api, call| Box::pin(api.list_most_used_limits(call))),
     ),
     (
         RULE_PATH,
@@ -56,36 +58,36 @@ pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
     (
         BAN_PATH,
         "POST",
-        Async(|api, call| Box::pin(api.change_client(call))),
+        Async(|api, call| Box::pin(api.override_or_ban_client(call))),
     ),
     (
-        CLIENT_PATH,
+        CLIENT_OVERRIDE_PATH,
         "PUT, PATCH, DELETE",
-        Async(|api, call| Box::pin(api.change_client(call))),
+        Async(|api, call| Box::pin(api.override_or_ban_client(call))),
     ),
     (
         "/v1/overrides",
         READ_METHODS,
-        Async(|api, call| Box::pin(api.overrides(call))),
+        Async(|api, call| Box::pin(api.list_client_overrides(call))),
     ),
     (
         "/v1/usage",
         READ_METHODS,
-        Async(|api, call| Box::pin(api.usage(call))),
+        Async(|api, call| Box::pin(api.get_usage_report(call))),
     ),
-    ("/v1/units", READ_METHODS, Immediate(Api::money_rules)),
+    ("/v1/units", READ_METHODS, Immediate(Api::list_money_rules)),
     (
         "/v1/traffic",
         READ_METHODS,
-        Async(|api, _| Box::pin(api.traffic())),
+        Async(|api, _| Box::pin(api.get_traffic_stats())),
     ),
     (
         "/v1/bans",
         READ_METHODS,
-        Async(|api, call| Box::pin(api.bans(call))),
+        Async(|api, call| Box::pin(api.list_bans(call))),
     ),
     (
-        PREVIEW_PATH,
+        LIMIT_PREVIEW_PATH,
         "PUT, PATCH",
         Async(|api, call| Box::pin(api.preview(call))),
     ),
@@ -94,14 +96,26 @@ pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
         READ_METHODS,
         Async(|api, call| Box::pin(api.client_report(call))),
     ),
-    ("/v1/config", READ_METHODS, Async(|api, _| Box::pin(api.config()))),
-    ("/v1/audit", READ_METHODS, Immediate(Api::audit)),
+    (
+        "/v1/config",
+        READ_METHODS,
+        Async(|api, _| Box::pin(api.get_config())),
+    ),
+    (
+        "/v1/audit",
+        READ_METHODS,
+        Immediate(Api::get_over_admission_audit),
+    ),
     (
         "/v1/mode",
         "GET, HEAD, PUT",
         Async(|api, call| Box::pin(api.mode(call))),
     ),
-    ("/v1/roster", READ_METHODS, Async(|api, _| Box::pin(api.roster()))),
+    (
+        "/v1/roster",
+        READ_METHODS,
+        Async(|api, _| Box::pin(api.get_roster())),
+    ),
     (
         "/v1/roster/forget",
         "POST",
@@ -125,8 +139,8 @@ const RULE_PATH: &str = "/v1/limits/RULE";
 pub(super) const RESET_PATH: &str = "/v1/limits/RULE/reset";
 const UNBAN_PATH: &str = "/v1/limits/RULE/unban";
 const BAN_PATH: &str = "/v1/limits/RULE/ban";
-const CLIENT_PATH: &str = "/v1/limits/RULE/client";
-const PREVIEW_PATH: &str = "/v1/limits/RULE/preview";
+const CLIENT_OVERRIDE_PATH: &str = "/v1/limits/RULE/client";
+const LIMIT_PREVIEW_PATH: &str = "/v1/limits/RULE/preview";
 
 impl Api {
     /// Handles one request, and logs it with the address of its `caller` if it changed something.
@@ -140,14 +154,14 @@ impl Api {
         let response = self.handle(request).await;
         // Changes for one client log their own line.
         let is_quiet = parse_rule_path(uri.path())
-            .is_some_and(|(path, _)| [PREVIEW_PATH, BAN_PATH, CLIENT_PATH].contains(&path));
+            .is_some_and(|(path, _)| [LIMIT_PREVIEW_PATH, BAN_PATH, CLIENT_OVERRIDE_PATH].contains(&path));
         if !method.is_safe() && !is_quiet && response.status().is_success() {
             weir_telemetry::log::info!(%caller, %method, path = uri.path(), "change made through the admin API");
         }
         response
     }
 
-    /// Handles one request within [`TIMEOUT`].
+    /// Handles one request within [`REQUEST_TIMEOUT`].
     pub(crate) async fn handle<B>(&self, request: Request<B>) -> AdminResponse
     where
         B: Body<Data = Bytes> + Send + 'static,
@@ -155,7 +169,7 @@ impl Api {
     {
         let timed_out = || error_response(StatusCode::SERVICE_UNAVAILABLE, "admin request timed out");
         let request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
-        let response = tokio::time::timeout(TIMEOUT, self.dispatch(request)).await;
+        let response = tokio::time::timeout(REQUEST_TIMEOUT, self.dispatch(request)).await;
         response.unwrap_or_else(|_| timed_out())
     }
 
@@ -193,8 +207,8 @@ pub(super) fn parse_rule_path(path: &str) -> Option<(&'static str, String)> {
         Some((name, "reset")) => (RESET_PATH, name),
         Some((name, "unban")) => (UNBAN_PATH, name),
         Some((name, "ban")) => (BAN_PATH, name),
-        Some((name, "client")) => (CLIENT_PATH, name),
-        Some((name, "preview")) => (PREVIEW_PATH, name),
+        Some((name, "client")) => (CLIENT_OVERRIDE_PATH, name),
+        Some((name, "preview")) => (LIMIT_PREVIEW_PATH, name),
         Some(_) => return None,
     };
     // The form decoder reads `+` as a space, but in a path it is literal.
@@ -206,8 +220,8 @@ pub(super) fn parse_rule_path(path: &str) -> Option<(&'static str, String)> {
 fn not_found() -> AdminResponse {
     let paths = ENDPOINTS.each_ref().map(|(path, ..)| *path);
     let body = serde_json::json!({"message": "path not found", "paths": paths});
-    json(StatusCode::NOT_FOUND, &body)
+    json_response(StatusCode::NOT_FOUND, &body)
 }
 
 /// The maximum time for handling an admin request.
-pub const TIMEOUT: Duration = Duration::from_secs(10);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

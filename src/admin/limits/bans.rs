@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use weir_core::decide::Ban;
 
-use super::counter_rows::TableScanner;
+use super::counter_rows::CounterTableScanner;
 use super::peer_state::Survey;
 use crate::Node;
 use crate::views::{BanView, BansView, rfc3339};
 
 /// Returns up to `max_rows` active bans, latest expiry first. Scans the counter table.
-pub(crate) async fn list(node: &Arc<dyn Node>, scanner: &TableScanner, max_rows: usize) -> BansView {
+pub(crate) async fn list(node: &Arc<dyn Node>, scanner: &CounterTableScanner, max_rows: usize) -> BansView {
     let mut bans = scanner.run(node, |limiter, now| limiter.bans(now)).await;
     let total = bans.len() as u64;
     bans.sort_by_key(|ban| Reverse(ban.until));
     bans.truncate(max_rows);
     let mut survey = Survey::default();
     survey
-        .find_names(node, bans.iter().map(|ban| (ban.rule, ban.key)).collect())
+        .find_client_names(node, bans.iter().map(|ban| (ban.rule, ban.key)).collect())
         .await;
     let rules = node.limiter().rules();
     let view = |ban: &Ban| {

@@ -4,16 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use weir_core::clients::{ClientId, OverrideKind, SurveyQuery, family_id, has_service_key, search_term};
+use weir_core::clients::{
+    ClientId, OverrideKind, SurveyQuery, family_id, has_non_client_key, hash_search_term,
+};
 use weir_core::decide::{Limiter, WindowState};
 use weir_core::table::RowRef;
-use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, Money, RowKey, Rule, UnixMillis};
+use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, MicroDollars, RowKey, Rule, UnixMillis};
 
 use super::client_overrides;
-use super::counter_rows::{TableScanner, row_view};
+use super::counter_rows::{CounterTableScanner, row_view};
 use super::family::RuleFamily;
 use super::occupancy::{Occupancy, limit_states};
-use super::peer_state::{Survey, keys_query};
+use super::peer_state::{Survey, survey_query_for_keys};
 use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
@@ -21,20 +23,20 @@ use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
 /// The maximum number of keys examined for one name. Under `ip+path`, a client has one key per path.
 const KEY_MATCHES_MAX: usize = 10_000;
 /// The maximum number of limits in a report. Exhausted limits take priority.
-const REPORT_LIMITS_MAX: usize = 200;
+const LIMITS_PER_REPORT_MAX: usize = 200;
 
 /// The keys that may belong to a client name under one rule.
 struct CandidateKeys {
     /// The index of the rule.
     rule_index: usize,
     /// The keys that are computed from the name.
-    derived: Vec<KeyHash>,
+    derived_from_name: Vec<KeyHash>,
     /// The keys whose recorded names contain the name, or keys that all clients share.
     matched_or_shared: Vec<KeyHash>,
 }
 
 /// Returns every limit that the client `name` is counted in.
-pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &str) -> ClientReport {
+pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &CounterTableScanner, name: &str) -> ClientReport {
     let mut report = ClientReport {
         client: name.to_owned(),
         windows: Vec::new(),
@@ -42,15 +44,15 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &
         overrides: Vec::new(),
         notes: Vec::new(),
     };
-    let question = search_query(node.limiter(), name);
+    let question = name_search_query(node.limiter(), name);
     let mut survey = Survey::from_peers(&**node, question.clone()).await;
     let (task_node, client) = (Arc::clone(node), name.to_owned());
     let found = scanner.run(node, move |limiter, now| {
-        let mut matches = std::mem::take(&mut survey.matching_keys);
+        let mut matches = std::mem::take(&mut survey.keys_matching_name);
         matches.extend(limiter.names().keys(&client));
-        if !question.search_terms.is_empty() {
+        if !question.search_term_hashes.is_empty() {
             let search = SurveyQuery {
-                top_count: 0,
+                top_key_count: 0,
                 ..question
             };
             let clients = limiter.clients();
@@ -58,7 +60,7 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &
             matches.extend(reply.matching_keys.into_iter().map(KeyHash));
             matches.extend(clients.find_replicated_keys(|name| search.matches(name), KEY_MATCHES_MAX));
         }
-        survey.add_local(limiter, now);
+        survey.add_local_state(limiter, now);
         let candidate_keys = candidate_keys(&*task_node, &survey, &client, &matches);
         (survey, candidate_keys)
     });
@@ -67,7 +69,7 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &
     let (task_node, client) = (Arc::clone(node), name.to_owned());
     let selected = scanner.run(node, move |_, _| {
         let keys = match task_node.client_admin() {
-            Some(admin) => select_keys(&*task_node, admin, &survey, &candidate_keys, &mut report),
+            Some(admin) => select_report_keys(&*task_node, admin, &survey, &candidate_keys, &mut report),
             None => task_node.keys_of(&client),
         };
         (survey, keys, report)
@@ -79,12 +81,12 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &
             "No answer from {nodes}: requests in flight and recent names there are not included."
         ));
     }
-    survey.find_names(node, keys.clone()).await;
+    survey.find_client_names(node, keys.clone()).await;
     report.windows = limit_views(&**node, &survey, &keys).await;
     report
 }
 
-fn search_query(limiter: &Limiter, name: &str) -> SurveyQuery {
+fn name_search_query(limiter: &Limiter, name: &str) -> SurveyQuery {
     let has_parts = |rule: &Rule| {
         matches!(rule.count_by, CountBy::Descriptor | CountBy::Credential)
             || rule.count_by.key_parts().len() > 1
@@ -94,10 +96,10 @@ fn search_query(limiter: &Limiter, name: &str) -> SurveyQuery {
     let spellings = [name.to_owned(), format!("consumer {name}")];
     let spellings = spellings.into_iter().chain(network);
     let is_needed = limiter.rules().iter().any(|(_, rule)| has_parts(rule));
-    let terms = spellings.filter(|_| is_needed).map(|it| search_term(&it));
+    let terms = spellings.filter(|_| is_needed).map(|it| hash_search_term(&it));
     SurveyQuery {
-        search_terms: terms.collect(),
-        top_count: SurveyQuery::ENTRIES_MAX,
+        search_term_hashes: terms.collect(),
+        top_key_count: SurveyQuery::REPLY_ENTRIES_MAX,
         ..SurveyQuery::default()
     }
 }
@@ -107,12 +109,12 @@ fn candidate_keys(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHa
         return Vec::new();
     };
     let matches: BTreeSet<_> = matches.iter().copied().collect();
-    let mut all: Vec<_> = RuleFamily::all(&rules).into_values().collect();
+    let mut all: Vec<_> = RuleFamily::all_by_name(&rules).into_values().collect();
     all.sort_unstable_by_key(|family| family.rule_index);
     let of_family = |family: RuleFamily<'_>| {
         let derived = admin.candidate_keys(family.rule, name);
         let mut others = matches.clone();
-        if has_service_key(family.rule) {
+        if has_non_client_key(family.rule) {
             let denied = survey
                 .denied_keys()
                 .filter(|(index, _)| family.members.iter().any(|it| it.0 == *index));
@@ -121,11 +123,11 @@ fn candidate_keys(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHa
                 others.extend(admin.candidate_keys(family.rule, "all"));
             }
         }
-        others.extend(admin.group_key(family.rule, name));
+        others.extend(admin.consumer_group_key(family.rule, name));
         CandidateKeys {
             rule_index: family.rule_index,
             matched_or_shared: others.into_iter().filter(|key| !derived.contains(key)).collect(),
-            derived,
+            derived_from_name: derived,
         }
     };
     all.into_iter().map(of_family).collect()
@@ -134,19 +136,21 @@ fn candidate_keys(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHa
 /// Fetches the peers' requests in flight and bucket levels for `candidate_keys`, and adds them to `survey`.
 async fn add_peer_loads(node: &dyn Node, survey: &mut Survey, candidate_keys: &[CandidateKeys]) {
     let rules = node.limiter().rules();
-    let families = RuleFamily::all(&rules);
+    let families = RuleFamily::all_by_name(&rules);
     let mut keys = Vec::new();
     for it in candidate_keys {
         let rule = rules.get(it.rule_index);
         let family = rule.and_then(|rule| families.get(&*rule.name));
         let members = family.iter().flat_map(|it| &it.members);
         for (index, _) in members.filter(|(_, rule)| !rule.has_only_windows()) {
-            let candidates = it.derived.iter().chain(&it.matched_or_shared);
+            let candidates = it.derived_from_name.iter().chain(&it.matched_or_shared);
             keys.extend(candidates.map(|key| (*index, *key)));
         }
     }
     if !keys.is_empty() {
-        survey.query(node, keys_query(node.limiter(), &keys)).await;
+        survey
+            .query_peers(node, survey_query_for_keys(node.limiter(), &keys))
+            .await;
     }
 }
 
@@ -154,11 +158,11 @@ async fn add_peer_loads(node: &dyn Node, survey: &mut Survey, candidate_keys: &[
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum LimitStatus {
     Exhausted,
-    Used,
+    PartlyUsed,
     Unused,
 }
 
-fn status(
+fn limit_status(
     limiter: &Limiter,
     survey: &Survey,
     (index, rule): (usize, &Rule),
@@ -166,7 +170,7 @@ fn status(
     now: UnixMillis,
 ) -> LimitStatus {
     let windows = limit_states(limiter, index, key, Hits::ONE, now);
-    let usages = Occupancy::read(limiter, (index, rule), key, survey.load(index, key), now);
+    let usages = Occupancy::read(limiter, (index, rule), key, survey.cluster_load(index, key), now);
     let states = windows.iter().copied().filter(WindowState::is_window);
     let states = states.chain(usages.iter().filter_map(|it| it.state));
     // An operator ban does not indicate the client's tier.
@@ -178,14 +182,14 @@ fn status(
     if limiter.banned_until(index, key, now).is_some() || states.iter().any(|it| it.remaining < cost(it)) {
         LimitStatus::Exhausted
     } else if states.iter().any(|it| it.remaining < it.limit) || usages.iter().any(|it| it.used > 0) {
-        LimitStatus::Used
+        LimitStatus::PartlyUsed
     } else {
         LimitStatus::Unused
     }
 }
 
 /// Returns the rule indices and keys that decide the client's next request. Adds its overrides and notes to `report`.
-fn select_keys(
+fn select_report_keys(
     node: &dyn Node,
     admin: &dyn ClientAdmin,
     survey: &Survey,
@@ -194,8 +198,8 @@ fn select_keys(
 ) -> Vec<(usize, KeyHash)> {
     let (limiter, now, name) = (node.limiter(), node.now(), report.client.clone());
     let rules = limiter.rules();
-    let (families, mut selected) = (RuleFamily::all(&rules), Vec::new());
-    let has_keys = |it: &&CandidateKeys| it.derived.len() + it.matched_or_shared.len() > 0;
+    let (families, mut selected) = (RuleFamily::all_by_name(&rules), Vec::new());
+    let has_keys = |it: &&CandidateKeys| it.derived_from_name.len() + it.matched_or_shared.len() > 0;
     for it in candidate_keys.iter().filter(has_keys) {
         let rule = rules.get(it.rule_index);
         let Some(family) = rule.and_then(|rule| families.get(&*rule.name)) else {
@@ -205,8 +209,8 @@ fn select_keys(
         report.rejected_by = report.rejected_by.take().or(selection.rejected_by);
         let member = |tier: &String| family.members.iter().copied().find(|it| it.1.name == *tier);
         let tiers: Vec<_> = selection.tiers.iter().filter_map(member).collect();
-        let is_expected = selection.is_configured == Some(true) || family.rule.count_by == CountBy::Ip;
-        let derived = it.derived.iter().map(|key| (*key, true));
+        let is_expected = selection.is_client_configured == Some(true) || family.rule.count_by == CountBy::Ip;
+        let derived = it.derived_from_name.iter().map(|key| (*key, true));
         let keys = derived.chain(it.matched_or_shared.iter().map(|key| (*key, false)));
         for (key, is_derived) in keys {
             let client = ClientId::new(family_id(family.rule), key);
@@ -219,7 +223,7 @@ fn select_keys(
             for (status, index) in found {
                 let status = if is_banned { LimitStatus::Exhausted } else { status };
                 let is_per_client =
-                    !has_service_key(family.rule) || is_derived && family.rule.count_by != CountBy::All;
+                    !has_non_client_key(family.rule) || is_derived && family.rule.count_by != CountBy::All;
                 if is_per_client || status == LimitStatus::Exhausted {
                     selected.push((status, index, key));
                 }
@@ -229,12 +233,12 @@ fn select_keys(
         }
     }
     selected.sort_unstable();
-    selected.truncate(REPORT_LIMITS_MAX);
+    selected.truncate(LIMITS_PER_REPORT_MAX);
     let mut keys: Vec<_> = selected.into_iter().map(|(_, index, key)| (index, key)).collect();
     keys.sort_by_key(|(index, _)| *index);
     for &(index, key) in &keys {
         let Some(rule) = rules.get(index) else { continue };
-        let note = cost_note(limiter, admin, (index, rule), key, now);
+        let note = unaffordable_routes_note(limiter, admin, (index, rule), key, now);
         report.notes.extend(note);
     }
     keys
@@ -249,8 +253,8 @@ fn used_tiers(
     key: KeyHash,
     now: UnixMillis,
 ) -> Vec<(LimitStatus, usize)> {
-    let with_status = |tier: &(usize, &Rule)| (status(limiter, survey, *tier, key, now), tier.0);
-    let tracked = family.tracked_tier(limiter, key, now);
+    let with_status = |tier: &(usize, &Rule)| (limit_status(limiter, survey, *tier, key, now), tier.0);
+    let tracked = family.last_seen_tier(limiter, key, now);
     if let Some(tier) = tracked.filter(|tier| !is_by_model && tiers.iter().any(|it| it.0 == tier.0)) {
         return vec![with_status(&tier)];
     }
@@ -264,7 +268,7 @@ fn used_tiers(
 }
 
 /// Returns a note that lists the routes and methods whose cost exceeds the client's remaining hits, if some hits remain.
-fn cost_note(
+fn unaffordable_routes_note(
     limiter: &Limiter,
     admin: &dyn ClientAdmin,
     (index, rule): (usize, &Rule),
@@ -280,9 +284,9 @@ fn cost_note(
     let methods = rule.options.hits.by_method.iter();
     let methods = methods.map(|(method, hits)| (method.to_string(), hits.get().into()));
     let denied = routes.chain(methods).filter(|(_, cost)| *cost > remaining);
-    let counts_money = admin.money_rules().contains(&rule.name);
+    let counts_money = admin.money_rule_names().contains(&rule.name);
     let in_unit = |hits: u64| match counts_money {
-        true => Money(hits).to_string(),
+        true => MicroDollars(hits).to_string(),
         false => hits.to_string(),
     };
     let denied = denied.map(|(what, cost)| format!("{what} (cost {})", in_unit(cost)));
@@ -314,7 +318,7 @@ async fn limit_views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]
             let admits = state.remaining >= u64::from(rule.hits.get());
             windows.push((view(counted, admits, state.reset_seconds), row));
         }
-        for usage in Occupancy::read(limiter, (index, rule), key, survey.load(index, key), now) {
+        for usage in Occupancy::read(limiter, (index, rule), key, survey.cluster_load(index, key), now) {
             let reset_seconds = usage.state.map_or(0, |state| state.reset_seconds);
             others.push(view(usage.view(rule, now), usage.admits(rule), reset_seconds));
         }

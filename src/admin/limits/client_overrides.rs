@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use weir_core::clients::{ClientId, Override, OverrideKind, SurveyQuery, family_id};
 use weir_core::decide::Limiter;
-use weir_core::{CountBy, KeyHash, LimitKind, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
+use weir_core::{
+    CountBy, KeyHash, LimitKind, MicroDollars, Rule, RuleError, SyncMode, UnixMillis, WindowLimit,
+};
 
 use super::family::RuleFamily;
 use crate::node::{ClientAdmin, require_client_admin};
@@ -21,9 +23,9 @@ const OVERRIDE_SECS_MAX: u64 = 366 * 86_400;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientChange {
     /// Replaces the client's runtime limits.
-    Set,
+    SetLimits,
     /// Merges limits into the client's runtime limits.
-    Merge,
+    MergeLimits,
     Unset,
     Ban,
     Unban,
@@ -32,7 +34,7 @@ pub(crate) enum ClientChange {
 impl ClientChange {
     fn kind(self) -> OverrideKind {
         match self {
-            Self::Set | Self::Merge | Self::Unset => OverrideKind::Limits,
+            Self::SetLimits | Self::MergeLimits | Self::Unset => OverrideKind::Limits,
             Self::Ban | Self::Unban => OverrideKind::Ban,
         }
     }
@@ -43,7 +45,7 @@ impl ClientChange {
 }
 
 /// Applies `change` to a client of `rule` and its tiers, and waits until it is saved and the peers have confirmed it.
-pub(crate) async fn apply(
+pub(crate) async fn apply_client_change(
     node: &dyn Node,
     rule: &str,
     (change, request): (ClientChange, OverrideRequest),
@@ -53,7 +55,7 @@ pub(crate) async fn apply(
     let (rules, clients) = (limiter.rules(), limiter.clients());
     let family = RuleFamily::find(&rules, rule)?;
     let (rule, kind) = (family.rule, change.kind());
-    let counts_money = admin.money_rules().contains(&rule.name);
+    let counts_money = admin.money_rule_names().contains(&rule.name);
     let target = ResetRequest {
         client: request.client.clone(),
         key: request.key.clone(),
@@ -64,8 +66,8 @@ pub(crate) async fn apply(
     let mut members = family.members.iter();
     let is_counted = members.any(|(index, _)| clients.has_usage(*index, key, now));
     let (limits, until) = if !change.is_removal() {
-        check_client(admin, rule, &request, is_counted || previous.is_some())?;
-        let retained = previous.as_ref().filter(|_| change == ClientChange::Merge);
+        validate_override_client(admin, rule, &request, is_counted || previous.is_some())?;
+        let retained = previous.as_ref().filter(|_| change == ClientChange::MergeLimits);
         let rules = (&family, counts_money);
         let limits = read_limits(limiter, rules, key, (change, &request), retained, now)?;
         (limits, read_expiry(change, &request, now)?)
@@ -82,7 +84,7 @@ pub(crate) async fn apply(
     let name = display_name.clone().filter(|_| !clients.counts_credentials(rule));
     // A removal never expires, so it does not store the client's name.
     let stored = name.clone().filter(|_| !change.is_removal());
-    let written = clients.write(kind, (client, stored.unwrap_or_default()), limits, until, now);
+    let written = clients.set_override(kind, (client, stored.unwrap_or_default()), limits, until, now);
     let written = written.map_err(|error| AdminError::Conflict(error.to_string()))?;
     let (old, new) = (describe(previous.as_ref(), now), describe(Some(&written), now));
     let caller = caller.map(|address| address.to_string());
@@ -126,13 +128,13 @@ pub(crate) async fn lift_ban(
         key: target.key.clone(),
         ..OverrideRequest::default()
     };
-    match apply(node, rule, (ClientChange::Unban, request), caller).await {
+    match apply_client_change(node, rule, (ClientChange::Unban, request), caller).await {
         Err(unsaved @ AdminError::Unavailable(_)) if node.client_admin().is_some() => Err(unsaved),
         lifted => Ok(lifted.ok().map(|it| it.current.key)),
     }
 }
 
-fn check_client(
+fn validate_override_client(
     admin: &dyn ClientAdmin,
     rule: &Rule,
     request: &OverrideRequest,
@@ -147,7 +149,7 @@ fn check_client(
         return Ok(());
     };
     let selection = admin.select_tiers(rule, name);
-    if !is_known && selection.is_configured == Some(false) {
+    if !is_known && selection.is_client_configured == Some(false) {
         let problem = format!("{} `{name}` not found in the configuration", rule.count_by);
         return Err(AdminError::NotFound(problem));
     }
@@ -202,28 +204,28 @@ fn read_limits(
             "rule `{name}` is in bounded mode, which divides one limit for all clients into allowances: add a plan for this client"
         )));
     }
-    let tracked = family.tracked_tier(limiter, key, now);
+    let tracked = family.last_seen_tier(limiter, key, now);
     let tiers = tracked.map_or_else(|| family.members.clone(), |tier| vec![tier]);
     let mut limits: Vec<WindowLimit> = Vec::new();
     for text in &request.windows {
-        let limit: WindowLimit = Money::to_hits(text, counts_money)
+        let limit: WindowLimit = MicroDollars::to_hits(text, counts_money)
             .and_then(|hits| hits.parse())
             .map_err(|error: RuleError| AdminError::Invalid(error.to_string()))?;
         let problem = if matches!(limit.kind(), LimitKind::Queue | LimitKind::Ban { .. }) {
             "a client cannot have its own queue or ban setting".to_owned()
         } else if !tiers
             .iter()
-            .any(|(_, tier)| limiter.clients().is_enforced(tier, limit))
+            .any(|(_, tier)| limiter.clients().is_limit_enforced(tier, limit))
         {
             let windows = tiers.iter().flat_map(|(_, tier)| &tier.windows);
             let known = windows.map(|known| match counts_money {
-                true => Money::limit_text(*known),
+                true => MicroDollars::format_limit_in_dollars(*known),
                 false => known.to_string(),
             });
             let known = known.collect::<Vec<_>>().join(", ");
             format!("it must replace a limit of the same kind and period, and rule `{name}` has {known}")
         } else if limit.cost_max().is_some_and(|max| max < rule.hits.get().into()) {
-            let amount = Money(rule.hits.get().into());
+            let amount = MicroDollars(rule.hits.get().into());
             let cost = match counts_money {
                 true => format!("{amount} (put amounts with `$` in single quotes)"),
                 false => rule.hits.get().to_string(),
@@ -240,7 +242,7 @@ fn read_limits(
     let retained = retained.iter().flat_map(|it| &it.limits.0).copied();
     let is_enforced = |limit: &WindowLimit| {
         let mut members = family.members.iter();
-        members.any(|(_, tier)| limiter.clients().is_enforced(tier, *limit))
+        members.any(|(_, tier)| limiter.clients().is_limit_enforced(tier, *limit))
     };
     let retained = retained.filter(|old| is_enforced(old) && !limits.iter().any(|new| new.replaces(*old)));
     Ok(retained.chain(limits.iter().copied()).collect())
@@ -253,7 +255,7 @@ fn describe(record: Option<&Override>, now: UnixMillis) -> String {
     };
     let limits = record.limits.to_strings().join(", ");
     let value = if limits.is_empty() { "banned" } else { &limits };
-    match record.until() {
+    match record.expires_at() {
         Override::FOREVER => value.to_owned(),
         until => format!("{value} until {until}"),
     }
@@ -266,15 +268,15 @@ pub(crate) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> Overrid
         key: key.to_string(),
         name: limiter.clients().name(key),
         windows: record.limits.to_strings(),
-        since: rfc3339(record.since()),
-        until: Some(record.until())
+        since: rfc3339(record.written_at()),
+        until: Some(record.expires_at())
             .filter(|until| *until != Override::FOREVER && until.0 > 0)
             .map(rfc3339),
     }
 }
 
 /// Returns up to `max_rows` of the newest per-client limit overrides of the active rules, and their rule indices and keys.
-pub(crate) fn list(
+pub(crate) fn list_overrides(
     limiter: &Limiter,
     now: UnixMillis,
     max_rows: usize,
@@ -284,11 +286,11 @@ pub(crate) fn list(
     let owners = owners.map(|(index, rule)| (family_id(rule), (index, rule)));
     let owners: HashMap<_, _> = owners.collect();
     limiter.clients().for_each(OverrideKind::Limits, now, |record| {
-        let owner = owners.get(&record.client.family());
+        let owner = owners.get(&record.client.rule_family());
         all.extend(owner.map(|owner| (*owner, record.clone())));
     });
     let total = all.len() as u64;
-    all.sort_by_key(|(_, record)| Reverse(record.since()));
+    all.sort_by_key(|(_, record)| Reverse(record.written_at()));
     all.truncate(max_rows);
     let all = all.iter();
     let entries =

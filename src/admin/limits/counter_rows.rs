@@ -18,9 +18,9 @@ use crate::views::{LimitView, ReplicaView, rfc3339};
 const CLIENT_RESETS_MAX: u64 = 1_000;
 
 /// Runs one scan of the counter table at a time. A million rows take a good part of a second.
-pub(crate) struct TableScanner(Arc<Semaphore>);
+pub(crate) struct CounterTableScanner(Arc<Semaphore>);
 
-impl TableScanner {
+impl CounterTableScanner {
     pub(crate) fn new() -> Self {
         Self(Arc::new(Semaphore::new(1)))
     }
@@ -43,7 +43,7 @@ impl TableScanner {
 }
 
 /// Maps counter rows to their rules and clients.
-pub(crate) struct RowOwners<'r> {
+pub(crate) struct RowOwnerIndex<'r> {
     limiter: &'r Limiter,
     pub(crate) families: HashMap<&'r str, RuleFamily<'r>>,
     rules_by_id: HashMap<RuleId, (usize, &'r Rule, Period)>,
@@ -63,10 +63,10 @@ pub(crate) struct RowOwner<'r> {
     /// The number of times that the client was reset in this window.
     pub(crate) reset_count: u64,
     /// False if the client has since been reset, or has moved to a tier with other counters.
-    pub(crate) is_current: bool,
+    pub(crate) is_active_row: bool,
 }
 
-impl<'r> RowOwners<'r> {
+impl<'r> RowOwnerIndex<'r> {
     /// Builds the mapping for all windows of `rules`. Scans the counter table if any client has been reset.
     pub(crate) fn new(limiter: &'r Limiter, rules: &'r Rules) -> Self {
         let windows = rules
@@ -75,7 +75,7 @@ impl<'r> RowOwners<'r> {
         Self::for_windows(limiter, rules, windows)
     }
 
-    /// Like [`RowOwners::new`], but only for the given rule indices, rules and periods.
+    /// Like [`RowOwnerIndex::new`], but only for the given rule indices, rules and periods.
     pub(crate) fn for_windows(
         limiter: &'r Limiter,
         rules: &'r Rules,
@@ -86,13 +86,13 @@ impl<'r> RowOwners<'r> {
         if limiter.counters().live_resets() > 0 {
             limiter.counters().for_each_live(|_, row| {
                 if row.key.rule == RuleId::RESETS {
-                    add_reset(&mut resets, limiter.counters(), &row, &by_id);
+                    index_reset_rows(&mut resets, limiter.counters(), &row, &by_id);
                 }
             });
         }
         Self {
             limiter,
-            families: RuleFamily::all(rules),
+            families: RuleFamily::all_by_name(rules),
             rules_by_id: by_id,
             resets,
         }
@@ -108,21 +108,21 @@ impl<'r> RowOwners<'r> {
             period,
             key,
             reset_count: resets,
-            is_current: earlier == resets,
+            is_active_row: earlier == resets,
         };
         let family = self.families.get(weir_core::clients::parent_rule_name(rule))?;
-        if let Some((index, tier)) = family.tracked_tier(self.limiter, key, time) {
+        if let Some((index, tier)) = family.last_seen_tier(self.limiter, key, time) {
             if self.limiter.clients().counter_id(index, period) == Some(row.rule) {
                 (owner.rule_index, owner.rule) = (index, tier);
             } else {
-                owner.is_current = false;
+                owner.is_active_row = false;
             }
         }
         Some(owner)
     }
 }
 
-fn add_reset(
+fn index_reset_rows(
     resets: &mut HashMap<RowKey, (KeyHash, u64, u64)>,
     counters: &Counters,
     row: &RowView,
@@ -150,7 +150,7 @@ pub(crate) fn net_hits(counters: &Counters, row: &RowView) -> u64 {
 
 /// Returns the view of `row` by its counts alone, without its rule and client.
 pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) -> LimitView {
-    let (local, peers) = admitted_hits(row, &counts);
+    let (local, peers) = local_and_peer_hits(row, &counts);
     let replica = |count: RowCount| {
         let view = ReplicaView {
             admitted: count.admitted,
@@ -179,7 +179,7 @@ pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
 }
 
 /// Returns the hits that this node and its peers admitted. A bounded row also counts granted and lost tokens.
-pub(crate) fn admitted_hits(row: &RowView, counts: &[RowCount]) -> (u64, u64) {
+pub(crate) fn local_and_peer_hits(row: &RowView, counts: &[RowCount]) -> (u64, u64) {
     if !row.bounded || counts.is_empty() {
         return (row.own, row.peers);
     }

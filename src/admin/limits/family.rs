@@ -18,7 +18,7 @@ pub(crate) struct RuleFamily<'r> {
 
 impl<'r> RuleFamily<'r> {
     /// Returns all families by name.
-    pub(crate) fn all(rules: &'r Rules) -> HashMap<&'r str, Self> {
+    pub(crate) fn all_by_name(rules: &'r Rules) -> HashMap<&'r str, Self> {
         let mut families = HashMap::new();
         for (index, rule) in rules.iter() {
             let members = Vec::new();
@@ -38,14 +38,14 @@ impl<'r> RuleFamily<'r> {
     /// Returns the family of the rule or tier `name`.
     pub(crate) fn find(rules: &'r Rules, name: &str) -> Result<Self, AdminError> {
         let found = rules.iter().find(|(_, rule)| rule.name == name);
-        let family = found.and_then(|(_, rule)| Self::all(rules).remove(parent_rule_name(rule)));
+        let family = found.and_then(|(_, rule)| Self::all_by_name(rules).remove(parent_rule_name(rule)));
         family.ok_or_else(|| {
             AdminError::NotFound(format!("rule `{name}` not found; `weir limits` lists all rules"))
         })
     }
 
     /// Returns the rule or tier that counted the last request of `key` before `time`, if that is tracked.
-    pub(crate) fn tracked_tier(
+    pub(crate) fn last_seen_tier(
         &self,
         limiter: &Limiter,
         key: KeyHash,

@@ -36,12 +36,12 @@ impl Occupancy {
             // A node that has no requests of the key has a stale bucket level, and does not know the slots in use.
             let reported = match () {
                 () if state.is_bucket() => load.peer_tokens_used,
-                () if state.is_concurrency() => load.peer_slots.saturating_add(load.local_slots),
+                () if state.is_concurrency() => load.peer_slots_used.saturating_add(load.local_slots_used),
                 () => 0,
             };
             state.remaining = state.remaining.min(state.limit.saturating_sub(reported));
             let used = state.limit.saturating_sub(state.remaining);
-            let slots = load.local_slots.min(used);
+            let slots = load.local_slots_used.min(used);
             Self {
                 rule_index: index,
                 key,
@@ -57,8 +57,8 @@ impl Occupancy {
             key,
             state: None,
             limit: queue.limit.hits(),
-            used: load.local_queued.max(load.peer_queued),
-            used_locally: load.local_queued,
+            used: load.local_queued_requests.max(load.peer_queued_requests),
+            used_locally: load.local_queued_requests,
         });
         from_states.chain(from_queue).collect()
     }
@@ -88,7 +88,7 @@ impl Occupancy {
     }
 
     /// Returns the capacity of the limit `changed`, if it is of the same kind as this limit.
-    pub(crate) fn capacity_after(&self, changed: WindowLimit) -> Option<u64> {
+    pub(crate) fn capacity_under_limit(&self, changed: WindowLimit) -> Option<u64> {
         match (changed.kind(), self.state) {
             (LimitKind::Bucket { burst }, Some(state)) if state.is_bucket() => Some(burst),
             (LimitKind::Concurrency, Some(state)) if state.is_concurrency() => Some(changed.limit.hits()),

@@ -14,30 +14,30 @@ use crate::views::{NodeTraffic, TrafficView};
 /// One key's use of a bucket, a concurrency limit and a queue, on this node and on its peers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClusterLoad {
-    pub(crate) local_slots: u64,
-    pub(crate) local_queued: u64,
-    pub(crate) peer_slots: u64,
+    pub(crate) local_slots_used: u64,
+    pub(crate) local_queued_requests: u64,
+    pub(crate) peer_slots_used: u64,
     /// The length of the longest queue on any peer.
-    pub(crate) peer_queued: u64,
+    pub(crate) peer_queued_requests: u64,
     /// The highest number of tokens missing from the bucket on any peer.
     pub(crate) peer_tokens_used: u64,
 }
 
 /// Lower bounds on how often one limit denied one key, on this node and in the whole cluster.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Denials {
+pub(crate) struct DenialCounts {
     pub(crate) local: u64,
-    pub(crate) total: u64,
+    pub(crate) cluster_total: u64,
 }
 
 /// The unreplicated state collected from all nodes: denials, loads and client names. Rules are identified by their local
 /// indices.
 #[derive(Default)]
 pub(crate) struct Survey {
-    denials: HashMap<(usize, KeyHash, Window), Denials>,
+    denials: HashMap<(usize, KeyHash, Window), DenialCounts>,
     pub(crate) loads: HashMap<(usize, KeyHash), ClusterLoad>,
     /// The keys that match the search on a peer.
-    pub(crate) matching_keys: Vec<KeyHash>,
+    pub(crate) keys_matching_name: Vec<KeyHash>,
     pub(crate) responders: Vec<String>,
     pub(crate) unresponsive_peers: Vec<String>,
     names: HashMap<KeyHash, String>,
@@ -47,12 +47,12 @@ impl Survey {
     /// Sends `question` to the peers of `node`, and collects their replies.
     pub(crate) async fn from_peers(node: &dyn Node, question: SurveyQuery) -> Self {
         let mut survey = Self::default();
-        survey.query(node, question).await;
+        survey.query_peers(node, question).await;
         survey
     }
 
     /// Sends another `question` and adds the replies. It must not request denials again, or they would count twice.
-    pub(crate) async fn query(&mut self, node: &dyn Node, question: SurveyQuery) {
+    pub(crate) async fn query_peers(&mut self, node: &dyn Node, question: SurveyQuery) {
         let Some(admin) = node.client_admin() else { return };
         let replies = admin.query_peers(question).await;
         let rules = node.limiter().rules();
@@ -66,58 +66,62 @@ impl Survey {
                 continue;
             };
             self.responders.push(replica.node.to_string());
-            self.matching_keys
+            self.keys_matching_name
                 .extend(reply.matching_keys.into_iter().map(KeyHash));
-            self.names
-                .extend(reply.names.into_iter().map(|(key, name)| (KeyHash(key), name)));
+            self.names.extend(
+                reply
+                    .key_names
+                    .into_iter()
+                    .map(|(key, name)| (KeyHash(key), name)),
+            );
             for it in reply.denials {
                 let (start, end) = (UnixMillis(it.window.0), UnixMillis(it.window.1));
-                if let Some(index) = indices.get(&it.rule) {
+                if let Some(index) = indices.get(&it.rule_id) {
                     let denials = self.denials_mut(*index, KeyHash(it.key), Window { start, end });
-                    denials.total = denials.total.saturating_add(it.count);
+                    denials.cluster_total = denials.cluster_total.saturating_add(it.count);
                 }
             }
-            for it in reply.requests {
-                let Some(index) = indices.get(&it.rule) else {
+            for it in reply.key_loads {
+                let Some(index) = indices.get(&it.rule_id) else {
                     continue;
                 };
                 let load = loads.entry((*index, KeyHash(it.key))).or_default();
-                load.peer_slots = load.peer_slots.saturating_add(it.in_flight);
-                load.peer_queued = load.peer_queued.max(it.queued);
+                load.peer_slots_used = load.peer_slots_used.saturating_add(it.in_flight);
+                load.peer_queued_requests = load.peer_queued_requests.max(it.queued);
                 load.peer_tokens_used = load.peer_tokens_used.max(it.tokens_used);
             }
         }
         for (client, remote) in loads {
             let load = self.loads.entry(client).or_default();
             *load = ClusterLoad {
-                local_slots: load.local_slots,
-                local_queued: load.local_queued,
+                local_slots_used: load.local_slots_used,
+                local_queued_requests: load.local_queued_requests,
                 ..remote
             };
         }
     }
 
     /// Adds the state of this node. Scans its buckets.
-    pub(crate) fn add_local(&mut self, limiter: &Limiter, now: UnixMillis) {
+    pub(crate) fn add_local_state(&mut self, limiter: &Limiter, now: UnixMillis) {
         for it in limiter.denied_keys().read(now) {
             let denials = self.denials_mut(it.rule, it.key, it.window);
             denials.local += it.count;
-            denials.total = denials.total.saturating_add(it.count);
+            denials.cluster_total = denials.cluster_total.saturating_add(it.count);
         }
         for it in limiter.key_loads() {
             let load = self.loads.entry((it.rule, it.key)).or_default();
-            (load.local_slots, load.local_queued) = (it.slots, it.queued);
+            (load.local_slots_used, load.local_queued_requests) = (it.slots, it.queued);
         }
     }
 
     /// Returns how often `key` was denied by the limit that `window` identifies, under the rule at `index`.
-    pub(crate) fn denials(&self, index: usize, key: KeyHash, window: Window) -> Denials {
+    pub(crate) fn denials(&self, index: usize, key: KeyHash, window: Window) -> DenialCounts {
         let denials = self.denials.get(&(index, key, normalize_window(window)));
         denials.copied().unwrap_or_default()
     }
 
     /// Returns the load of `key` under the rule at `index`.
-    pub(super) fn load(&self, index: usize, key: KeyHash) -> ClusterLoad {
+    pub(super) fn cluster_load(&self, index: usize, key: KeyHash) -> ClusterLoad {
         self.loads.get(&(index, key)).copied().unwrap_or_default()
     }
 
@@ -126,45 +130,47 @@ impl Survey {
         self.denials.keys().map(|(index, key, _)| (*index, *key))
     }
 
-    fn denials_mut(&mut self, index: usize, key: KeyHash, window: Window) -> &mut Denials {
+    fn denials_mut(&mut self, index: usize, key: KeyHash, window: Window) -> &mut DenialCounts {
         let window = normalize_window(window);
         self.denials.entry((index, key, window)).or_default()
     }
 
-    /// Returns the name of `key` from this node, the configuration or a peer, once [`Survey::find_names`] has run.
+    /// Returns the name of `key` from this node, the configuration or a peer, once [`Survey::find_client_names`] has run.
     pub(crate) fn name(&self, limiter: &Limiter, key: KeyHash) -> Option<String> {
         let local = limiter.clients().name(key);
         local.or_else(|| self.names.get(&key).cloned())
     }
 
     /// Looks up the names of the `keys` that this node has not seen. Each key is paired with its rule index.
-    pub(crate) async fn find_names(&mut self, node: &Arc<dyn Node>, mut keys: Vec<(usize, KeyHash)>) {
+    pub(crate) async fn find_client_names(&mut self, node: &Arc<dyn Node>, mut keys: Vec<(usize, KeyHash)>) {
         let limiter = node.limiter();
         keys.retain(|(_, key)| self.name(limiter, *key).is_none());
         if keys.is_empty() {
             return;
         }
         self.names
-            .extend(configured_names(node, keys.iter().map(|(_, key)| *key).collect()).await);
+            .extend(configured_client_names(node, keys.iter().map(|(_, key)| *key).collect()).await);
         keys.retain(|(_, key)| !self.names.contains_key(key));
         if !keys.is_empty() {
-            self.query(&**node, keys_query(limiter, &keys)).await;
+            self.query_peers(&**node, survey_query_for_keys(limiter, &keys))
+                .await;
         }
     }
 }
 
-/// Runs [`ClientAdmin::configured_names`] on a blocking thread, so that probes are not delayed.
-pub(crate) async fn configured_names(
+/// Runs [`ClientAdmin::configured_client_names`] on a blocking thread, so that probes are not delayed.
+pub(crate) async fn configured_client_names(
     node: &Arc<dyn Node>,
     keys: HashSet<KeyHash>,
 ) -> HashMap<KeyHash, String> {
     let node = Arc::clone(node);
-    let names = tokio::task::spawn_blocking(move || Some(node.client_admin()?.configured_names(&keys)));
+    let names =
+        tokio::task::spawn_blocking(move || Some(node.client_admin()?.configured_client_names(&keys)));
     names.await.ok().flatten().unwrap_or_default()
 }
 
 /// Returns the query that requests the names and loads of `keys` from peers.
-pub(crate) fn keys_query(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> SurveyQuery {
+pub(crate) fn survey_query_for_keys(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> SurveyQuery {
     let rules = limiter.rules();
     let keys = keys.iter();
     let keys = keys.filter_map(|(index, key)| Some((tier_id(rules.get(*index)?).0, key.0)));
@@ -182,16 +188,16 @@ fn normalize_window(window: Window) -> Window {
 }
 
 /// Returns the numbers of admitted and denied requests of each node.
-pub(crate) async fn traffic(admin: &dyn ClientAdmin, now: UnixMillis) -> TrafficView {
-    let (mut nodes, mut missing) = (vec![admin.traffic().await], Vec::new());
+pub(crate) async fn request_counts_by_node(admin: &dyn ClientAdmin, now: UnixMillis) -> TrafficView {
+    let (mut nodes, mut missing) = (vec![admin.request_counts().await], Vec::new());
     for (replica, reply) in admin.query_peers(SurveyQuery::default()).await {
         let node_id = replica.node.to_string();
         match reply {
             Some(reply) => nodes.push(NodeTraffic {
                 node_id,
                 generation: replica.generation.0,
-                admitted: reply.admitted,
-                denied: reply.denied,
+                admitted: reply.admitted_request_total,
+                denied: reply.denied_request_total,
             }),
             None => missing.push(node_id),
         }

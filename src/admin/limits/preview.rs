@@ -5,7 +5,7 @@ use std::sync::Arc;
 use weir_core::WindowLimit;
 use weir_core::clients::{ClientId, OverrideKind, family_id};
 
-use super::counter_rows::{RowOwners, TableScanner, net_hits};
+use super::counter_rows::{CounterTableScanner, RowOwnerIndex, net_hits};
 use super::occupancy::Occupancy;
 use super::peer_state::Survey;
 use crate::views::{PreviewView, PreviewWindowView};
@@ -17,7 +17,7 @@ use crate::{AdminError, Node};
 /// The rule no longer exists.
 pub(crate) async fn preview(
     node: &Arc<dyn Node>,
-    scanner: &TableScanner,
+    scanner: &CounterTableScanner,
     rule: &str,
     windows: Vec<WindowLimit>,
 ) -> Result<PreviewView, AdminError> {
@@ -42,10 +42,10 @@ pub(crate) async fn preview(
             changed[index].would_be_denied += u64::from(used >= changed_limit);
         };
         let (counters, rules) = (limiter.counters(), limiter.rules());
-        let owners = RowOwners::new(limiter, &rules);
+        let owners = RowOwnerIndex::new(limiter, &rules);
         counters.for_each_live(|_, row| {
             let owner = owners.get(&row.key, now).filter(|_| row.key.window.end > now);
-            let Some(owner) = owner.filter(|it| it.is_current && it.rule_index == rule_index) else {
+            let Some(owner) = owner.filter(|it| it.is_active_row && it.rule_index == rule_index) else {
                 return;
             };
             let is_same = |limit: &WindowLimit| limit.is_window() && limit.period == owner.period;
@@ -69,14 +69,14 @@ pub(crate) async fn preview(
             );
         });
         let mut survey = Survey::default();
-        survey.add_local(limiter, now);
+        survey.add_local_state(limiter, now);
         Occupancy::for_each(limiter, &survey, now, |usage| {
             for (index, limit) in windows
                 .iter()
                 .enumerate()
                 .filter(|_| usage.rule_index == rule_index)
             {
-                if let Some(size) = usage.capacity_after(*limit) {
+                if let Some(size) = usage.capacity_under_limit(*limit) {
                     count(index, usage.used, Some(usage.limit), size);
                 }
             }

@@ -9,10 +9,10 @@ use weir_core::decide::Limiter;
 use weir_core::table::{RowRef, RowView};
 use weir_core::{CountBy, KeyHash, RuleId, UnixMillis};
 
-use super::counter_rows::{RowOwner, RowOwners, TableScanner, net_hits, row_view};
+use super::counter_rows::{CounterTableScanner, RowOwner, RowOwnerIndex, net_hits, row_view};
 use super::family::RuleFamily;
 use super::occupancy::{Occupancy, limit_states};
-use super::peer_state::{ClusterLoad, Denials, Survey};
+use super::peer_state::{ClusterLoad, DenialCounts, Survey};
 use super::usage_report;
 use crate::Node;
 use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
@@ -30,11 +30,11 @@ pub(crate) enum SortOrder {
 }
 
 /// The sort key of an entry; the highest is shown first.
-type Rank = (u64, u64, u64);
+type UsageSortKey = (u64, u64, u64);
 
 impl SortOrder {
     /// Returns the sort key of an entry. `limit` is `None` for a rule that only other nodes have.
-    fn rank(self, used: u64, limit: Option<u64>, denials: impl FnOnce() -> u64) -> Rank {
+    fn rank(self, used: u64, limit: Option<u64>, denials: impl FnOnce() -> u64) -> UsageSortKey {
         let share = |limit: u64| match used >= limit {
             true => FULL_USAGE_PPM,
             false => (u128::from(used) * u128::from(FULL_USAGE_PPM) / u128::from(limit)) as u64,
@@ -48,29 +48,29 @@ impl SortOrder {
 
 /// An entry of the ranking, still without its name and its counts by node.
 struct RankedEntry {
-    rank: Rank,
+    rank: UsageSortKey,
     /// The rule index and the client's key.
-    client: Option<(usize, KeyHash)>,
+    rule_and_client_key: Option<(usize, KeyHash)>,
     row: Option<(RowRef, RowView)>,
     view: LimitView,
     is_shadow: bool,
-    denials: Denials,
+    denials: DenialCounts,
 }
 
 /// Returns the `max_rows` most used windows, buckets, concurrency limits and queues. Bans rank as fully used.
-pub(crate) async fn most_used(
+pub(crate) async fn rank_most_used_limits(
     node: &Arc<dyn Node>,
-    scanner: &TableScanner,
+    scanner: &CounterTableScanner,
     max_rows: usize,
     order: SortOrder,
 ) -> ClusterRanking {
     let question = SurveyQuery {
-        top_count: u16::try_from(2 * max_rows).unwrap_or(u16::MAX),
+        top_key_count: u16::try_from(2 * max_rows).unwrap_or(u16::MAX),
         ..SurveyQuery::default()
     };
     let mut survey = Survey::from_peers(&**node, question).await;
     let scanned = scanner.run(node, move |limiter, now| {
-        survey.add_local(limiter, now);
+        survey.add_local_state(limiter, now);
         let (live_rows, mut entries) = top_windows(limiter, &survey, now, (max_rows, order));
         let (live_usages, usages) = top_occupancies(limiter, &survey, now, (max_rows, order));
         entries.extend(usages);
@@ -80,13 +80,16 @@ pub(crate) async fn most_used(
     });
     let (mut survey, live_keys, entries) = scanned.await;
     let answered = survey.responders.clone();
-    let clients = entries.iter().filter_map(|entry| entry.client).collect();
-    survey.find_names(node, clients).await;
+    let clients = entries
+        .iter()
+        .filter_map(|entry| entry.rule_and_client_key)
+        .collect();
+    survey.find_client_names(node, clients).await;
     let rows = entries.iter().filter_map(|entry| Some(entry.row?.0)).collect();
     let mut counts = node.row_counts(rows).await.into_iter();
     let (limiter, mut limits) = (node.limiter(), Vec::new());
     for entry in entries {
-        let (client, row, mut view) = (entry.client, entry.row, entry.view);
+        let (client, row, mut view) = (entry.rule_and_client_key, entry.row, entry.view);
         if let Some((_, row)) = row {
             let counted = row_view(limiter.counters(), &row, counts.next().unwrap_or_default());
             (view.own, view.peers, view.total) = (counted.own, counted.peers, counted.total);
@@ -94,13 +97,13 @@ pub(crate) async fn most_used(
         }
         let key = client.map(|(_, key)| key).or(row.map(|(_, row)| row.key.key));
         view.name = key.and_then(|key| survey.name(limiter, key));
-        if !is_superseded(&**node, client, &view) {
+        if !is_limit_superseded(&**node, client, &view) {
             let ranked = RankedView {
                 counted: view,
                 shadow: entry.is_shadow,
                 denied_here: entry.denials.local,
             };
-            let denied = entry.denials.total;
+            let denied = entry.denials.cluster_total;
             limits.push(ClusterRow { ranked, denied });
         }
     }
@@ -111,18 +114,18 @@ pub(crate) async fn most_used(
         rules: node.rules(),
         answered,
         reports: usage_report::available_reports(limiter),
-        money_rules: money_rules(&**node),
+        money_rules: money_rule_names(&**node),
     }
 }
 
 /// Returns the names of the rules and tiers that count money.
-pub(crate) fn money_rules(node: &dyn Node) -> Vec<String> {
+pub(crate) fn money_rule_names(node: &dyn Node) -> Vec<String> {
     let admin = node.client_admin();
-    admin.map(|admin| admin.money_rules()).unwrap_or_default()
+    admin.map(|admin| admin.money_rule_names()).unwrap_or_default()
 }
 
 /// Returns whether a full limit denies nothing, because a reload has exempted its client or moved it to another tier.
-fn is_superseded(node: &dyn Node, client: Option<(usize, KeyHash)>, view: &LimitView) -> bool {
+fn is_limit_superseded(node: &dyn Node, client: Option<(usize, KeyHash)>, view: &LimitView) -> bool {
     let rules = node.limiter().rules();
     let selected = || {
         let (rule, name) = (rules.get(client?.0)?, view.name.as_ref()?);
@@ -142,7 +145,7 @@ fn top_windows(
     (max_rows, order): (usize, SortOrder),
 ) -> (u64, Vec<RankedEntry>) {
     let (rules, counters) = (limiter.rules(), limiter.counters());
-    let owners = RowOwners::new(limiter, &rules);
+    let owners = RowOwnerIndex::new(limiter, &rules);
     let limit_of = |owner: &RowOwner<'_>, row: &RowView| {
         // A rate limit service request can state the limit of its row.
         let stated = row.limit.filter(|_| owner.rule.count_by == CountBy::Descriptor);
@@ -150,7 +153,7 @@ fn top_windows(
         stated.or_else(|| clients.limit_at(owner.rule_index, owner.period, owner.key, now))
     };
     let denials_of = |owner: Option<RowOwner<'_>>, row: &RowView| {
-        owner.map_or_else(Denials::default, |it| {
+        owner.map_or_else(DenialCounts::default, |it| {
             survey.denials(it.rule_index, it.key, row.key.window)
         })
     };
@@ -162,7 +165,7 @@ fn top_windows(
         }
         live += 1;
         let owner = owners.get(&view.key, now);
-        if owner.is_some_and(|owner| !owner.is_current) {
+        if owner.is_some_and(|owner| !owner.is_active_row) {
             return;
         }
         let carried = if view.slides() {
@@ -172,7 +175,7 @@ fn top_windows(
         };
         let limit = owner.and_then(|owner| limit_of(&owner, &view));
         let used = net_hits(counters, &view) + carried;
-        let rank = order.rank(used, limit, || denials_of(owner, &view).total);
+        let rank = order.rank(used, limit, || denials_of(owner, &view).cluster_total);
         top.push((Reverse(rank), row));
         if top.len() > max_rows {
             top.pop();
@@ -195,7 +198,7 @@ fn top_windows(
         }
         Some(RankedEntry {
             rank,
-            client: owner.map(|owner| (owner.rule_index, owner.key)),
+            rule_and_client_key: owner.map(|owner| (owner.rule_index, owner.key)),
             row: Some((row, counted)),
             view,
             is_shadow: owner.is_some_and(|owner| owner.rule.options.shadow),
@@ -213,21 +216,22 @@ fn top_occupancies(
     (max_rows, order): (usize, SortOrder),
 ) -> (u64, Vec<RankedEntry>) {
     let rules = limiter.rules();
-    let families = RuleFamily::all(&rules);
+    let families = RuleFamily::all_by_name(&rules);
     let denials_of = |usage: &Occupancy| {
         let Some(state) = usage.state else {
-            return Denials::default();
+            return DenialCounts::default();
         };
         let rule = rules.get(usage.rule_index);
         let family = rule.and_then(|rule| families.get(parent_rule_name(rule)));
         let members = family.iter().flat_map(|family| &family.members);
         let indices = members.filter(|(index, _)| state.is_ban() || *index == usage.rule_index);
         let all = indices.map(|(index, _)| survey.denials(*index, usage.key, state.window));
-        all.max_by_key(|denials| denials.total).unwrap_or_default()
+        all.max_by_key(|denials| denials.cluster_total)
+            .unwrap_or_default()
     };
     let (mut live, mut top) = (0, BTreeMap::new());
     let mut add = |usage: Occupancy| {
-        let rank = order.rank(usage.used, Some(usage.limit), || denials_of(&usage).total);
+        let rank = order.rank(usage.used, Some(usage.limit), || denials_of(&usage).cluster_total);
         let window = usage.state.map(|it| it.window);
         top.insert((Reverse(rank), usage.rule_index, usage.key, window), usage);
         if top.len() > max_rows {
@@ -251,7 +255,7 @@ fn top_occupancies(
         let rule = rules.get(usage.rule_index)?;
         Some(RankedEntry {
             rank,
-            client: Some((usage.rule_index, usage.key)),
+            rule_and_client_key: Some((usage.rule_index, usage.key)),
             row: None,
             view: usage.view(rule, now),
             is_shadow: rule.options.shadow,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use weir_core::decide::{Limiter, Rules};
 use weir_core::{CountBy, KeyHash, Period, Rule, UnixMillis, Window};
 
-use super::counter_rows::TableScanner;
+use super::counter_rows::CounterTableScanner;
 use super::family::RuleFamily;
 use super::peer_state::Survey;
 use super::usage_rows::{self, UsageEntry};
@@ -24,7 +24,7 @@ const PAGE_ROWS_DEFAULT: usize = 1_000;
 const PAGE_ROWS_MAX: usize = 10_000;
 /// The maximum number of cached scans. A million rows take 64 MB.
 const CACHED_SCANS_MAX: usize = 2;
-const SCAN_LIFETIME: Duration = Duration::from_secs(300);
+const CACHED_SCAN_TTL: Duration = Duration::from_secs(300);
 /// The time after the end of a window within which all its counts arrive.
 const REPLICATION_GRACE: Duration = Duration::from_secs(2);
 
@@ -35,7 +35,7 @@ struct ReportScope {
     is_previous_window: bool,
     period: Option<Period>,
     /// The client to filter by: a name, or a value of the report's client column.
-    client: Option<String>,
+    client_filter: Option<String>,
     /// The time of the report. The windows that contain it count as current.
     report_time: UnixMillis,
 }
@@ -67,7 +67,7 @@ impl UsageQuery {
             rule: String::new(),
             is_previous_window: false,
             period: None,
-            client: None,
+            client_filter: None,
             report_time: now,
         };
         let mut it = Self {
@@ -84,7 +84,7 @@ impl UsageQuery {
                     it.scope.period = Some(period.parse().map_err(|error| format!("{error}"))?);
                 }
                 ("client", "") => return Err("`client` must not be empty".to_owned()),
-                ("client", client) => it.scope.client = Some(client.to_owned()),
+                ("client", client) => it.scope.client_filter = Some(client.to_owned()),
                 ("limit", rows) => {
                     let rows = rows.parse().ok();
                     let rows = rows.filter(|rows| (1..=PAGE_ROWS_MAX).contains(rows));
@@ -95,7 +95,7 @@ impl UsageQuery {
                     let parts = cursor.split_once('.');
                     let parts =
                         parts.and_then(|(at, key)| at.parse().ok().zip(u128::from_str_radix(key, 16).ok()));
-                    let parts = parts.filter(|(at, _)| UnixMillis(*at) <= now.plus(SCAN_LIFETIME));
+                    let parts = parts.filter(|(at, _)| UnixMillis(*at) <= now.plus(CACHED_SCAN_TTL));
                     let (at, key) = parts.ok_or("`cursor` must be the `next` of the previous page")?;
                     (it.scope.report_time, it.after_key) = (UnixMillis(at), Some(KeyHash(key)));
                 }
@@ -114,7 +114,7 @@ impl UsageQuery {
 }
 
 /// The usage of all clients, sorted by key.
-struct Scan {
+struct UsageScan {
     scope: ReportScope,
     rules: Rules,
     entries: Vec<UsageEntry>,
@@ -123,14 +123,14 @@ struct Scan {
 
 /// The cached scans of the reports that are being read page by page.
 #[derive(Default)]
-pub(crate) struct ReportCache(Arc<Mutex<Vec<Arc<Scan>>>>);
+pub(crate) struct ReportCache(Arc<Mutex<Vec<Arc<UsageScan>>>>);
 
 impl ReportCache {
     /// Returns the page that `query` asks for.
     pub(crate) async fn page(
         &self,
         node: &Arc<dyn Node>,
-        scanner: &TableScanner,
+        scanner: &CounterTableScanner,
         query: &str,
     ) -> Result<UsagePage, AdminError> {
         let query = UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
@@ -138,7 +138,7 @@ impl ReportCache {
         let cached = lock(&self.0).iter().find(|scan| scan.scope == scope).cloned();
         let scan = match cached.filter(|_| after.is_some()) {
             Some(scan) => scan,
-            None => self.insert(scan(node, scanner, scope).await?),
+            None => self.insert(scan_usage(node, scanner, scope).await?),
         };
         let rest = &scan.entries[scan.entries.partition_point(|entry| Some(entry.key) <= after)..];
         let last = rest.get(rows - 1).or(rest.last()).map(|entry| entry.key);
@@ -162,7 +162,7 @@ impl ReportCache {
     }
 
     /// Caches `scan` until its last page is read, or its lifetime ends.
-    fn insert(&self, scan: Scan) -> Arc<Scan> {
+    fn insert(&self, scan: UsageScan) -> Arc<UsageScan> {
         let (scan, mut cached) = (Arc::new(scan), lock(&self.0));
         if cached.len() >= CACHED_SCANS_MAX {
             cached.remove(0);
@@ -170,7 +170,7 @@ impl ReportCache {
         cached.push(Arc::clone(&scan));
         let (all, this) = (Arc::downgrade(&self.0), Arc::downgrade(&scan));
         tokio::spawn(async move {
-            tokio::time::sleep(SCAN_LIFETIME).await;
+            tokio::time::sleep(CACHED_SCAN_TTL).await;
             if let Some(all) = all.upgrade() {
                 lock(&all).retain(|cached| Arc::as_ptr(cached) != this.as_ptr());
             }
@@ -186,7 +186,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Returns the rules that keep usage reports, each with its periods, longest first.
 pub(crate) fn available_reports(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
     let rules = limiter.rules();
-    let mut families = RuleFamily::all(&rules);
+    let mut families = RuleFamily::all_by_name(&rules);
     families.retain(|_, family| limiter.clients().rule_properties(family.rule).reports_usage);
     let entry = |family: &RuleFamily<'_>| {
         let mut periods = Vec::from_iter(report_periods(limiter, family));
@@ -230,17 +230,21 @@ fn validate_scope(
     }
 }
 
-async fn scan(node: &Arc<dyn Node>, scanner: &TableScanner, scope: ReportScope) -> Result<Scan, AdminError> {
+async fn scan_usage(
+    node: &Arc<dyn Node>,
+    scanner: &CounterTableScanner,
+    scope: ReportScope,
+) -> Result<UsageScan, AdminError> {
     let rules = node.limiter().rules();
     let mut periods = validate_scope(node.limiter(), &rules, &scope, node.now())?;
     let rule = RuleFamily::find(&rules, &scope.rule)?.rule;
     let mut configured = node.limiter().clients().reported_periods(rule);
     configured.retain(|period| scope.includes(*period));
-    let mut completeness = completeness(&**node, rule, &scope, &configured).await?;
+    let mut completeness = report_completeness(&**node, rule, &scope, &configured).await?;
     let only = client_filter(&**node, rule, &scope)?;
     let (rule, task_scope) = ((rules.clone(), scope.rule.clone()), scope.clone());
     let window = move |period| task_scope.includes(period).then(|| task_scope.window(period));
-    let entries = usage_rows::read(node, scanner, rule, scope.report_time, window, only).await;
+    let entries = usage_rows::read_usage(node, scanner, rule, scope.report_time, window, only).await;
     if periods.is_empty() && entries.is_empty() {
         let problem = format!("rule `{}` has no window of this period", scope.rule);
         return Err(AdminError::Invalid(problem));
@@ -253,7 +257,7 @@ async fn scan(node: &Arc<dyn Node>, scanner: &TableScanner, scope: ReportScope) 
         );
         completeness.gaps.push((period, gap));
     }
-    Ok(Scan {
+    Ok(UsageScan {
         scope,
         rules,
         entries,
@@ -262,7 +266,7 @@ async fn scan(node: &Arc<dyn Node>, scanner: &TableScanner, scope: ReportScope) 
 }
 
 /// Waits until the peers' current counts have arrived, and returns the gaps of the report.
-async fn completeness(
+async fn report_completeness(
     node: &dyn Node,
     rule: &Rule,
     scope: &ReportScope,
@@ -270,8 +274,8 @@ async fn completeness(
 ) -> Result<ReportCompleteness, AdminError> {
     let admin = require_client_admin(node)?;
     let windows: Vec<_> = periods.iter().map(|it| (*it, scope.window(*it))).collect();
-    let mut found = admin.completeness(rule, &windows).await;
-    found.warnings.extend(admin.name_warnings());
+    let mut found = admin.report_completeness(rule, &windows).await;
+    found.warnings.extend(admin.missing_name_warnings());
     for (period, window) in windows {
         if scope.is_previous_window && window.end.plus(REPLICATION_GRACE) > scope.report_time {
             let gap = "the window has only just ended, so counts may still be in transit";
@@ -288,7 +292,7 @@ fn client_filter(
     scope: &ReportScope,
 ) -> Result<impl Fn(&Limiter, KeyHash) -> bool + use<>, AdminError> {
     let admin = require_client_admin(node)?;
-    let only = scope.client.clone().map(|name| {
+    let only = scope.client_filter.clone().map(|name| {
         let shown_key = name.trim_end_matches(')').rsplit_once("key:");
         let shown_key = shown_key.and_then(|(_, key)| u128::from_str_radix(key, 16).ok());
         let mut keys = admin.candidate_keys(rule, &name);
@@ -312,7 +316,7 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
     let Some(name) = name else {
         return format!("key:{key}");
     };
-    let is_exact = !node.limiter().clients().may_be_inexact_name(name)
+    let is_exact = !node.limiter().clients().may_be_truncated_or_escaped(name)
         || node
             .client_admin()
             .is_some_and(|admin| admin.candidate_keys(rule, name).contains(&key));
@@ -327,7 +331,7 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
     }
 }
 
-async fn format_rows(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<UsageEntry>) -> Vec<UsageRow> {
+async fn format_rows(node: &Arc<dyn Node>, scan: Arc<UsageScan>, entries: Vec<UsageEntry>) -> Vec<UsageRow> {
     let (clients, mut survey) = (node.limiter().clients(), Survey::default());
     let Ok(RuleFamily { rule_index, rule, .. }) = RuleFamily::find(&scan.rules, &scan.scope.rule) else {
         return Vec::new();
@@ -335,7 +339,7 @@ async fn format_rows(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<UsageEn
     let has_names = !clients.counts_credentials(rule);
     let named = entries.iter().filter(|_| has_names);
     let keys = named.map(|it| (rule_index, it.key));
-    survey.find_names(node, keys.collect()).await;
+    survey.find_client_names(node, keys.collect()).await;
     let node = Arc::clone(node);
     let rows = tokio::task::spawn_blocking(move || {
         let (clients, gaps) = (node.limiter().clients(), &scan.completeness.gaps);

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::clients::{MeterInfo, family_id, tier_id};
+use weir_core::clients::{MeterTierAndLimit, family_id, tier_id};
 use weir_core::decide::{Limiter, Rules};
 use weir_core::readings::RowCounts;
 use weir_core::table::RowRef;
 use weir_core::{CompanionKind, KeyHash, Period, RowKey, RuleId, UnixMillis, Window};
 
-use super::counter_rows::{RowOwners, TableScanner};
+use super::counter_rows::{CounterTableScanner, RowOwnerIndex};
 use super::family::RuleFamily;
 use crate::Node;
 
@@ -32,13 +32,13 @@ pub(crate) struct UsageEntry {
 }
 
 /// A counter row that contributes to a report: a meter row or a limit row. A client that was reset has several limit rows.
-struct SourceRow {
+struct UsageCounterRow {
     /// The key of the meter row that this row belongs to.
     meter_key: RowKey,
     period: Period,
     row: RowRef,
-    is_meter: bool,
-    is_bounded: bool,
+    is_usage_meter: bool,
+    is_bounded_mode: bool,
     /// The hits in `row`. After deduplication, only those that the report counts.
     hits: u64,
     /// The rule index of the client's tier according to the configuration.
@@ -47,9 +47,9 @@ struct SourceRow {
 
 /// Returns the usage under `rule`, sorted by key. `window` selects the window of each period. Windows that contain `at` are
 /// unfinished.
-pub(crate) async fn read(
+pub(crate) async fn read_usage(
     node: &Arc<dyn Node>,
-    scanner: &TableScanner,
+    scanner: &CounterTableScanner,
     (rules, rule): (Rules, String),
     at: UnixMillis,
     window: impl Fn(Period) -> Option<Window> + Send + 'static,
@@ -59,7 +59,8 @@ pub(crate) async fn read(
         let mut source_rows = RuleFamily::find(&rules, &rule)
             .map_or_else(|_| Vec::new(), |it| source_rows(limiter, &rules, &it, window));
         source_rows.retain(|part| is_wanted(limiter, part.meter_key.key));
-        source_rows.sort_unstable_by_key(|it| (it.meter_key.key, it.period, it.meter_key.rule, !it.is_meter));
+        source_rows
+            .sort_unstable_by_key(|it| (it.meter_key.key, it.period, it.meter_key.rule, !it.is_usage_meter));
         (source_rows, rules, rule)
     });
     let (mut source_rows, rules, rule) = scanned.await;
@@ -75,7 +76,7 @@ pub(crate) async fn read(
             counts.append(&mut found);
         }
         let mut counts = counts.into_iter();
-        let group_key = |row: &SourceRow| (row.meter_key.key, row.period);
+        let group_key = |row: &UsageCounterRow| (row.meter_key.key, row.period);
         for group in some.chunk_by_mut(|one, next| group_key(one) == group_key(next)) {
             deduplicate_hits(group, &mut counts);
         }
@@ -97,7 +98,7 @@ fn source_rows(
     rules: &Rules,
     family: &RuleFamily<'_>,
     window: impl Fn(Period) -> Option<Window>,
-) -> Vec<SourceRow> {
+) -> Vec<UsageCounterRow> {
     let (clients, id) = (limiter.clients(), family_id(family.rule));
     let configured = family.members.iter().flat_map(|&(index, rule)| {
         let periods = clients.metered_periods(index).into_iter();
@@ -110,11 +111,11 @@ fn source_rows(
     let meters =
         meters.map(|&(index, rule, period)| (meter_of(rule.id(period)), (Some(index), with_window(period))));
     let mut meters: HashMap<_, _> = meters.collect();
-    let owners = RowOwners::for_windows(limiter, rules, configured.into_iter());
+    let owners = RowOwnerIndex::for_windows(limiter, rules, configured.into_iter());
     let mut source_rows = Vec::new();
     limiter.counters().for_each_live(|row, view| {
         let found = view.key;
-        let is_meter = found.rule.companion_kind() == Some(CompanionKind::ServedHits);
+        let is_meter = found.rule.companion_row_kind() == Some(CompanionKind::ServedHits);
         let owner = owners.get(&found, last_millisecond(found.window));
         if !is_meter && owner.is_none() {
             return;
@@ -126,18 +127,18 @@ fn source_rows(
         };
         // The meter of a tier or a period that was removed.
         let recorded = || {
-            let label = clients.label(id, meter.rule);
+            let label = clients.tier_or_period_label(id, meter.rule);
             (None, label.and_then(|it| with_window(it.parse().ok()?)))
         };
         if let (index, Some((period, wanted))) = *meters.entry(meter.rule).or_insert_with(recorded)
             && wanted == found.window
         {
-            source_rows.push(SourceRow {
+            source_rows.push(UsageCounterRow {
                 meter_key: meter,
                 period,
                 row,
-                is_meter,
-                is_bounded: view.bounded,
+                is_usage_meter: is_meter,
+                is_bounded_mode: view.bounded,
                 hits: view.total(),
                 tier_index: owner.map(|owner| owner.rule_index).or(index),
             });
@@ -148,17 +149,17 @@ fn source_rows(
 
 /// Adjusts the hits of `source_rows`, the rows of one client and period, so that no hit is counted twice. `counts` yields their
 /// per-replica counts.
-fn deduplicate_hits(source_rows: &mut [SourceRow], counts: &mut impl Iterator<Item = RowCounts>) {
+fn deduplicate_hits(source_rows: &mut [UsageCounterRow], counts: &mut impl Iterator<Item = RowCounts>) {
     let mut by_replica = BTreeMap::<_, [Vec<(usize, u64)>; 2]>::new();
     for (at, (part, counts)) in source_rows.iter_mut().zip(counts).enumerate() {
         // Hits from before a row was evicted belong to no replica. In a bounded row, the difference is unspent tokens instead.
         let total = std::mem::take(&mut part.hits);
         let rest = total.saturating_sub(counts.iter().map(|count| count.admitted).sum());
-        let rest = (!part.is_bounded || counts.is_empty()).then_some((None, rest));
+        let rest = (!part.is_bounded_mode || counts.is_empty()).then_some((None, rest));
         let counts = counts.into_iter();
         let counts = counts.map(|count| (Some(count.replica), count.admitted));
         for (replica, hits) in counts.chain(rest) {
-            by_replica.entry(replica).or_default()[usize::from(part.is_meter)].push((at, hits));
+            by_replica.entry(replica).or_default()[usize::from(part.is_usage_meter)].push((at, hits));
         }
     }
     let sum = |rows: &[(usize, u64)]| rows.iter().map(|(_, hits)| hits).sum::<u64>();
@@ -174,7 +175,7 @@ fn deduplicate_hits(source_rows: &mut [SourceRow], counts: &mut impl Iterator<It
 fn entries<'p>(
     limiter: &Limiter,
     family: &RuleFamily<'_>,
-    groups: impl Iterator<Item = (&'p [SourceRow], u64)>,
+    groups: impl Iterator<Item = (&'p [UsageCounterRow], u64)>,
     at: UnixMillis,
 ) -> Vec<UsageEntry> {
     let (clients, id) = (limiter.clients(), family_id(family.rule));
@@ -182,21 +183,23 @@ fn entries<'p>(
     let tiers = members.map(|(index, rule)| (tier_id(rule), (Some(*index), Arc::<str>::from(&*rule.name))));
     let mut tiers: HashMap<_, _> = tiers.collect();
     let ids: HashMap<_, _> = tiers.iter().map(|(id, (index, _))| (*index, *id)).collect();
-    let entry = |(source_rows, used): (&[SourceRow], u64)| {
+    let entry = |(source_rows, used): (&[UsageCounterRow], u64)| {
         let (part, index) = (source_rows.first()?, source_rows.last()?.tier_index);
         let (RowKey { key, window, .. }, period) = (part.meter_key, part.period);
-        let terms = clients.meter_info(id, &part.meter_key).filter(|_| part.is_meter);
+        let terms = clients
+            .meter_tier_and_limit(id, &part.meter_key)
+            .filter(|_| part.is_usage_meter);
         let tier = terms.map(|it| it.tier).or_else(|| ids.get(&index).copied());
         let tier = tier.unwrap_or(part.meter_key.rule);
         let removed = || {
-            let name = clients.label(id, tier);
+            let name = clients.tier_or_period_label(id, tier);
             let name = name.unwrap_or_else(|| format!("{}/{tier}", family.rule.name));
             (None, name.into())
         };
         let (index, tier) = tiers.entry(tier).or_insert_with(removed).clone();
         let limit_time = last_millisecond(window).min(at);
         let limit = match (terms, index) {
-            (Some(MeterInfo { limit, .. }), _) if window.end <= at || index.is_none() => Some(limit),
+            (Some(MeterTierAndLimit { limit, .. }), _) if window.end <= at || index.is_none() => Some(limit),
             _ => index.and_then(|index| clients.limit_at(index, period, key, limit_time)),
         };
         Some(UsageEntry {
@@ -228,13 +231,13 @@ fn last_millisecond(window: Window) -> UnixMillis {
 mod tests {
     use weir_core::readings::RowCount;
     use weir_core::replica::{Generation, ReplicaId};
-    use weir_core::{SendThresholds, SyncMode};
+    use weir_core::{GossipSendThresholds, SyncMode};
 
     use super::*;
 
     #[test]
     fn the_hits_of_a_replica_without_meters_count_once_beside_those_above_a_limit() {
-        let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, SendThresholds::default(), 64);
+        let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, GossipSendThresholds::default(), 64);
         let (period, now) = (Period::Month, UnixMillis(1_700_000_000_000));
         let meter = RowKey {
             rule: RuleId(1),
@@ -242,12 +245,12 @@ mod tests {
             key: KeyHash(1),
         };
         let row = limiter.counters().find_or_insert(&meter, now).unwrap();
-        let mut source_rows = [true, false, false].map(|is_meter| SourceRow {
+        let mut source_rows = [true, false, false].map(|is_meter| UsageCounterRow {
             meter_key: meter,
             period,
             row,
-            is_meter,
-            is_bounded: false,
+            is_usage_meter: is_meter,
+            is_bounded_mode: false,
             hits: 0,
             tier_index: None,
         });

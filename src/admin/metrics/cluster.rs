@@ -13,7 +13,7 @@ pub(super) const GOSSIP_METRICS: &[Metric<Metrics>] = &[
         "Gossip datagrams sent and received",
         |it, to| {
             let gossip = &it.gossip;
-            to.each(&[
+            to.emit_per_label(&[
                 ("received", gossip.datagrams_received),
                 ("sent", gossip.datagrams_sent),
             ]);
@@ -25,14 +25,14 @@ pub(super) const GOSSIP_METRICS: &[Metric<Metrics>] = &[
         "Gossip bytes sent and received, including encryption overhead",
         |it, to| {
             let stats = &it.gossip;
-            to.each(&[("received", stats.bytes_received), ("sent", stats.bytes_sent)]);
+            to.emit_per_label(&[("received", stats.bytes_received), ("sent", stats.bytes_sent)]);
         },
     ),
     counter(
         "gossip_dropped",
         &["reason"],
         "Gossip datagrams dropped",
-        |it, to| to.each(&it.gossip.dropped),
+        |it, to| to.emit_per_label(&it.gossip.dropped),
     ),
     gauge("peers_live", &[], "Number of live peers", |it, to| {
         to.one(it.peers_live);
@@ -43,7 +43,7 @@ pub(super) const GOSSIP_METRICS: &[Metric<Metrics>] = &[
         "Clock offset of a peer relative to this node; positive if the peer is ahead",
         |it, to| {
             for (peer, offset) in &it.peer_clock_offsets_ms {
-                to.labeled([peer.as_str()], seconds(*offset));
+                to.emit_labeled([peer.as_str()], millis_to_seconds(*offset));
             }
         },
     ),
@@ -53,7 +53,7 @@ pub(super) const GOSSIP_METRICS: &[Metric<Metrics>] = &[
         "Time since the last message from a live peer; its counts may be stale by this much",
         |it, to| {
             for (peer, silence) in &it.peer_silences_ms {
-                to.labeled([peer.as_str()], seconds(*silence));
+                to.emit_labeled([peer.as_str()], millis_to_seconds(*silence));
             }
         },
     ),
@@ -61,7 +61,7 @@ pub(super) const GOSSIP_METRICS: &[Metric<Metrics>] = &[
         "peer_unacknowledged_changes",
         &["peer"],
         "Local counter changes that a live peer has not acknowledged; 0 when in sync",
-        |it, to| to.each(&it.peer_unacknowledged),
+        |it, to| to.emit_per_label(&it.peer_unacknowledged),
     ),
     gauge(
         "config_mismatch",
@@ -82,7 +82,7 @@ pub(super) const DISCOVERY_METRICS: &[Metric<Metrics>] = &[
         "discovery_lookups",
         &["outcome"],
         "DNS lookups for peer discovery",
-        |it, to| to.each(&it.discovery.lookups),
+        |it, to| to.emit_per_label(&it.discovery.lookups),
     ),
     gauge(
         "discovery_name_failing",
@@ -90,7 +90,7 @@ pub(super) const DISCOVERY_METRICS: &[Metric<Metrics>] = &[
         "1 if the last DNS lookup of a discovery name returned no address",
         |it, to| {
             for (name, is_failing) in &it.discovery.names_failing {
-                to.labeled([name.as_str()], *is_failing);
+                to.emit_labeled([name.as_str()], *is_failing);
             }
         },
     ),
@@ -115,7 +115,7 @@ pub(super) const REPLICATION_METRICS: &[Metric<Metrics>] = &[
         "Replication frames received and rejected",
         |it, to| {
             let stats = &it.replication;
-            to.each(&[
+            to.emit_per_label(&[
                 ("received", stats.frames_received),
                 ("refused", stats.frames_refused),
             ]);
@@ -127,7 +127,7 @@ pub(super) const REPLICATION_METRICS: &[Metric<Metrics>] = &[
         "Received counter rows that raised a count or were rejected",
         |it, to| {
             let stats = &it.replication;
-            to.each(&[("raised", stats.rows_merged), ("refused", stats.rows_refused)]);
+            to.emit_per_label(&[("raised", stats.rows_merged), ("refused", stats.rows_refused)]);
         },
     ),
     counter(
@@ -136,7 +136,7 @@ pub(super) const REPLICATION_METRICS: &[Metric<Metrics>] = &[
         "Pushes of local counter rows to peers",
         |it, to| {
             let stats = &it.replication;
-            to.each(&[("due", stats.pushes_due), ("tick", stats.pushes_tick)]);
+            to.emit_per_label(&[("due", stats.pushes_due), ("tick", stats.pushes_tick)]);
         },
     ),
     counter(
@@ -217,7 +217,7 @@ pub(super) const TOKEN_METRICS: &[Metric<Metrics>] = &[
         "Allowance granted to and received from peers, in hits",
         |it, to| {
             let transfers = &it.transfers;
-            to.each(&[("granted", transfers.granted), ("received", transfers.received)]);
+            to.emit_per_label(&[("granted", transfers.granted), ("received", transfers.received)]);
         },
     ),
     gauge(
@@ -248,7 +248,7 @@ pub(super) const TOKEN_METRICS: &[Metric<Metrics>] = &[
         "rights_waits",
         &["outcome"],
         "Completed waits for allowance",
-        |it, to| to.each(&it.waits.ended),
+        |it, to| to.emit_per_label(&it.waits.ended),
     ),
     histogram(
         "rights_wait_seconds",
@@ -278,7 +278,7 @@ pub(super) const AUDIT_METRICS: &[Metric<Metrics>] = &[
         |it, to| {
             for sample in &it.audited {
                 let mode = sample.mode.to_string();
-                to.labeled([sample.rule.as_str(), &sample.period, &mode], sample.admitted);
+                to.emit_labeled([sample.rule.as_str(), &sample.period, &mode], sample.admitted);
             }
         },
     ),
@@ -289,7 +289,7 @@ pub(super) const AUDIT_METRICS: &[Metric<Metrics>] = &[
         |it, to| {
             for sample in &it.audited {
                 let mode = sample.mode.to_string();
-                to.labeled([sample.rule.as_str(), &sample.period, &mode], sample.excess_ratio);
+                to.emit_labeled([sample.rule.as_str(), &sample.period, &mode], sample.excess_ratio);
             }
         },
     ),
@@ -300,14 +300,14 @@ pub(super) const AUDIT_METRICS: &[Metric<Metrics>] = &[
         |it, to| {
             for sample in &it.audited_excess {
                 let mode = sample.mode.to_string();
-                to.labeled([sample.rule.as_str(), &sample.period, &mode], sample.hits);
+                to.emit_labeled([sample.rule.as_str(), &sample.period, &mode], sample.hits);
             }
         },
     ),
 ];
 
 /// Converts milliseconds to seconds.
-fn seconds(millis: i64) -> f64 {
+fn millis_to_seconds(millis: i64) -> f64 {
     let seconds = Duration::from_millis(millis.unsigned_abs()).as_secs_f64();
     if millis < 0 { -seconds } else { seconds }
 }

@@ -27,5 +27,5 @@ pub use self::readings::{
     AuditedExcess, AuditedWindow, DecisionCount, DiscoveryStats, GossipStats, Metrics, RouteStats,
     TokenWaitStats, UpstreamStats,
 };
-pub use self::scrape::{CONTENT_TYPE, Scrape};
+pub use self::scrape::{CONTENT_TYPE, ScrapeEncoder};
 pub use weir_telemetry::metrics::HistogramSnapshot;

@@ -7,14 +7,14 @@ use weir_telemetry::metrics::{Metric, counter, gauge};
 
 use super::Metrics;
 
-const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];
+const SYNC_MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];
 
 pub(super) const NODE_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "build_info",
         &["version"],
         "Weir version; the value is always 1",
-        |_, to| to.labeled([env!("CARGO_PKG_VERSION")], 1),
+        |_, to| to.emit_labeled([env!("CARGO_PKG_VERSION")], 1),
     ),
     gauge(
         "ready",
@@ -27,8 +27,8 @@ pub(super) const NODE_METRICS: &[Metric<Metrics>] = &[
         &["mode"],
         "1 for the active cluster-wide sync mode, 0 for the others",
         |it, to| {
-            for mode in MODES {
-                to.labeled([mode.to_string().as_str()], mode == it.mode);
+            for mode in SYNC_MODES {
+                to.emit_labeled([mode.to_string().as_str()], mode == it.mode);
             }
         },
     ),
@@ -36,7 +36,9 @@ pub(super) const NODE_METRICS: &[Metric<Metrics>] = &[
         "log_dropped",
         &[],
         "Log lines dropped because standard error was [stalled or closed](operations.md#blocked-output)",
-        |_, to| to.one(weir_telemetry::output::log().map_or(0, |log| log.dropped_lines().load(Relaxed))),
+        |_, to| {
+            to.one(weir_telemetry::output::log_output().map_or(0, |log| log.dropped_lines().load(Relaxed)));
+        },
     ),
 ];
 
@@ -57,13 +59,13 @@ pub(super) const TRANSPORT_METRICS: &[Metric<Metrics>] = &[
         "transport_failures",
         &["reason"],
         "Client connections that failed during the PROXY protocol header or TLS handshake",
-        |it, to| to.each(&it.transport_failures),
+        |it, to| to.emit_per_label(&it.transport_failures),
     ),
     counter(
         "certificate_reloads",
         &["outcome"],
         "Reloads of changed certificate files",
-        |it, to| to.each(&it.certificate_reloads),
+        |it, to| to.emit_per_label(&it.certificate_reloads),
     ),
     gauge(
         "certificates_refused",
@@ -76,7 +78,7 @@ pub(super) const TRANSPORT_METRICS: &[Metric<Metrics>] = &[
         "config_reloads",
         &["outcome"],
         "Configuration reloads",
-        |it, to| to.each(&it.config_reloads),
+        |it, to| to.emit_per_label(&it.config_reloads),
     ),
     gauge(
         "config_last_reload_successful",
@@ -102,7 +104,7 @@ pub(super) const TRANSPORT_METRICS: &[Metric<Metrics>] = &[
         "Attempts to write a snapshot of long-window counters",
         |it: &Metrics, to| {
             let snapshots = it.snapshots.unwrap_or_default();
-            to.each(&[("written", snapshots.written), ("failed", snapshots.failed)]);
+            to.emit_per_label(&[("written", snapshots.written), ("failed", snapshots.failed)]);
         },
     )
     .only_where(has_snapshots),
@@ -124,7 +126,7 @@ pub(super) const TRANSPORT_METRICS: &[Metric<Metrics>] = &[
         "certificate_not_after_seconds",
         &["file"],
         "Expiry time of an active certificate, in Unix seconds",
-        |it, to| to.each(&it.certificate_ends),
+        |it, to| to.emit_per_label(&it.certificate_ends),
     ),
 ];
 

@@ -14,19 +14,19 @@ use crate::metrics::{cluster, node, requests};
 
 /// The encoder for the response to one Prometheus scrape.
 #[derive(Debug)]
-pub struct Scrape<'a>(pub(crate) DescriptorEncoder<'a>);
+pub struct ScrapeEncoder<'a>(pub(crate) DescriptorEncoder<'a>);
 
-impl Scrape<'_> {
+impl ScrapeEncoder<'_> {
     /// Encodes `metrics` with the values from `source`, a component of the node or a snapshot.
     ///
     /// # Errors
     /// A formatter failed, which cannot happen when writing to memory.
     pub fn add<S>(&mut self, metrics: &[Metric<S>], source: &S) -> fmt::Result {
         let mut present = metrics.iter().filter(|metric| metric.is_there(source));
-        present.try_for_each(|metric| self.add_one(metric, source))
+        present.try_for_each(|metric| self.add_metric(metric, source))
     }
 
-    fn add_one<S>(&mut self, metric: &Metric<S>, source: &S) -> fmt::Result {
+    fn add_metric<S>(&mut self, metric: &Metric<S>, source: &S) -> fmt::Result {
         let kind = match metric.kind {
             MetricKind::Gauge => MetricType::Gauge,
             MetricKind::Counter => MetricType::Counter,
@@ -84,7 +84,7 @@ impl Metrics {
         encode_text(self)
     }
 
-    pub(crate) fn add_to(&self, scrape: &mut Scrape<'_>) -> fmt::Result {
+    pub(crate) fn add_to(&self, scrape: &mut ScrapeEncoder<'_>) -> fmt::Result {
         Self::TABLES.iter().try_for_each(|table| scrape.add(table, self))
     }
 }
@@ -99,6 +99,6 @@ pub(crate) fn encode_text(collector: impl Collector) -> Result<String, fmt::Erro
 
 impl Collector for Metrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        self.add_to(&mut Scrape(encoder))
+        self.add_to(&mut ScrapeEncoder(encoder))
     }
 }

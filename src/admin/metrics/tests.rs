@@ -9,7 +9,7 @@ fn find_line<'a>(text: &'a str, start: &str) -> Option<&'a str> {
 }
 
 /// Returns a snapshot in which every metric family has a sample.
-fn full_snapshot() -> Metrics {
+fn fully_populated_metrics() -> Metrics {
     Metrics {
         ready: true,
         mode: SyncMode::Gossip,
@@ -109,7 +109,7 @@ fn full_snapshot() -> Metrics {
 
 #[test]
 fn every_reading_appears_under_its_conventional_name() {
-    let text = full_snapshot().encode().unwrap();
+    let text = fully_populated_metrics().encode().unwrap();
     for expected in [
         "weir_ready 1",
         "weir_discovery_addresses 3",

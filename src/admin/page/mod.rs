@@ -12,7 +12,7 @@ use http::header::{
 use sha2::{Digest as _, Sha256};
 
 /// The HTML of the admin page.
-pub(super) const PAGE: &str = include_str!("page.html");
+pub(super) const PAGE_HTML: &str = include_str!("page.html");
 
 /// The media type of the admin page.
 pub(super) const CONTENT_TYPE: &str = "text/html; charset=utf-8";
@@ -20,7 +20,8 @@ pub(super) const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 /// The Content Security Policy. It allows only the page's own script, which may connect only to this node. It also forbids
 /// framing, to prevent clickjacking.
 static CSP: LazyLock<HeaderValue> = LazyLock::new(|| {
-    let [script, style] = ["script", "style"].map(|element| hash_source(element_text(PAGE, element)));
+    let [script, style] =
+        ["script", "style"].map(|element| csp_hash_source(element_text(PAGE_HTML, element)));
     let policy = format!(
         "default-src 'none'; script-src '{script}'; style-src '{style}'; connect-src 'self'; img-src data:; base-uri 'none'; \
          form-action 'none'; frame-ancestors 'none'"
@@ -43,7 +44,7 @@ fn element_text<'p>(page: &'p str, element: &str) -> &'p str {
 }
 
 /// Returns the hash by which a policy allows the inline `text` (CSP level 3, "hash-source").
-fn hash_source(text: &str) -> String {
+fn csp_hash_source(text: &str) -> String {
     format!("sha256-{}", STANDARD.encode(Sha256::digest(text)))
 }
 
@@ -62,17 +63,20 @@ mod tests {
             " style=\"",
             " onclick=",
         ] {
-            assert!(!PAGE.contains(outside), "{outside}");
+            assert!(!PAGE_HTML.contains(outside), "{outside}");
         }
         assert_eq!(
-            [PAGE.matches("<script>").count(), PAGE.matches("<style>").count()],
+            [
+                PAGE_HTML.matches("<script>").count(),
+                PAGE_HTML.matches("<style>").count()
+            ],
             [1, 1]
         );
         let policy = CSP.to_str().unwrap();
         for element in ["script", "style"] {
-            let text = element_text(PAGE, element);
+            let text = element_text(PAGE_HTML, element);
             assert!(
-                text.len() > 1_000 && policy.contains(&hash_source(text)),
+                text.len() > 1_000 && policy.contains(&csp_hash_source(text)),
                 "{element}"
             );
         }

@@ -24,19 +24,19 @@ pub struct RequiredClaim {
 impl Claims {
     /// Converts numbers and booleans to strings, which rate limit keys and headers need.
     pub(crate) fn new(mut claims: Map<String, Value>) -> Self {
-        claims.values_mut().for_each(stringify);
+        claims.values_mut().for_each(stringify_scalars);
         Self(claims)
     }
 
     /// Returns the claim `name` if it is a string, number or boolean. Dots select nested claims, as in `org.id`.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
-        find(&self.0, name)?.as_str()
+        find_claim(&self.0, name)?.as_str()
     }
 
     /// Whether the claim `name` is `wanted`, or is a list or a scope that contains it.
-    pub(crate) fn has(&self, name: &str, wanted: &str) -> bool {
-        find(&self.0, name)
+    pub(crate) fn has_claim_value(&self, name: &str, wanted: &str) -> bool {
+        find_claim(&self.0, name)
             .is_some_and(|value| contains(name, value, &|text| wanted == ANY_VALUE || wanted == text))
     }
 
@@ -44,7 +44,7 @@ impl Claims {
     pub(crate) fn satisfy(&self, required: &[RequiredClaim]) -> bool {
         required
             .iter()
-            .all(|claim| find(&self.0, &claim.name).is_some_and(|value| claim.accepts(value)))
+            .all(|claim| find_claim(&self.0, &claim.name).is_some_and(|value| claim.accepts(value)))
     }
 }
 
@@ -91,21 +91,21 @@ fn contains(name: &str, value: &Value, is_listed: &dyn Fn(&str) -> bool) -> bool
 
 /// Finds a possibly nested claim. Names may contain dots themselves (`kubernetes.io`, URLs), so every dot is tried as a
 /// separator. An exact name wins.
-fn find<'c>(claims: &'c Map<String, Value>, name: &str) -> Option<&'c Value> {
+fn find_claim<'c>(claims: &'c Map<String, Value>, name: &str) -> Option<&'c Value> {
     claims.get(name).or_else(|| {
         name.rmatch_indices('.').find_map(|(dot, _)| {
             let inner = claims.get(name.get(..dot)?)?.as_object()?;
-            find(inner, name.get(dot + 1..)?)
+            find_claim(inner, name.get(dot + 1..)?)
         })
     })
 }
 
 /// Converts numbers and booleans to strings, recursively. The JSON parser limits the depth.
-fn stringify(value: &mut Value) {
+fn stringify_scalars(value: &mut Value) {
     match value {
         Value::Number(_) | Value::Bool(_) => *value = value.to_string().into(),
-        Value::Array(items) => items.iter_mut().for_each(stringify),
-        Value::Object(entries) => entries.values_mut().for_each(stringify),
+        Value::Array(items) => items.iter_mut().for_each(stringify_scalars),
+        Value::Object(entries) => entries.values_mut().for_each(stringify_scalars),
         Value::Null | Value::String(_) => {}
     }
 }
@@ -114,7 +114,7 @@ fn stringify(value: &mut Value) {
 mod tests {
     use super::*;
 
-    fn claims() -> Claims {
+    fn sample_claims() -> Claims {
         let json = r#"{
             "org": {"id": 7, "plan": "free"}, "org.plan": "paid",
             "kubernetes.io": {"serviceaccount": {"name": "cart"}},
@@ -137,7 +137,7 @@ mod tests {
             ("org.id.x", None),
             ("roles", None),
         ] {
-            assert_eq!(claims().get(name), expected, "{name}");
+            assert_eq!(sample_claims().get(name), expected, "{name}");
         }
     }
 
@@ -160,7 +160,7 @@ mod tests {
             ("absent", "*", false),
         ] {
             let required = RequiredClaim::new(name.to_owned(), vec!["other".to_owned(), value.to_owned()]);
-            assert_eq!(claims().satisfy(&[required]), expected, "{name}: {value}");
+            assert_eq!(sample_claims().satisfy(&[required]), expected, "{name}: {value}");
         }
     }
 }

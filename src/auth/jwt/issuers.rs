@@ -42,9 +42,9 @@ impl Issuers {
                 let credential = StoredCredential {
                     consumer_index: index,
                     is_basic_auth: false,
-                    expires: None,
+                    expires_at: None,
                     hash: CredentialHash::of_key(format!("token issuer {}", issuer.name).as_bytes()),
-                    name: Some(issuer.name.as_str().into()),
+                    username_or_issuer: Some(issuer.name.as_str().into()),
                 };
                 let entry = IssuerEntry {
                     issuer: issuer.clone(),
@@ -67,7 +67,7 @@ impl Issuers {
     }
 
     /// Reuses the matching JWKS caches of the previous configuration, with the keys that they have fetched.
-    pub(crate) fn reuse_caches(&mut self, previous: &Self) {
+    pub(crate) fn reuse_jwks_caches(&mut self, previous: &Self) {
         let known = previous.jwks_caches();
         let caches = self.0.values_mut().filter_map(|entry| entry.jwks.as_mut());
         for published in caches {
@@ -82,7 +82,7 @@ impl Issuers {
     }
 
     /// Verifies the token `text` against the route's requirements at `now`, and returns its credential and claims.
-    pub(crate) fn verify(
+    pub(crate) fn verify_token(
         &self,
         text: &str,
         policy: &TokenPolicy,
@@ -162,8 +162,8 @@ mod tests {
                 claims: Vec::new(),
                 fetch: crate::jwt::jwks::FetchOptions::default(),
             };
-            let issuers = issuers_of(vec![issuer]);
-            let proven = issuers.verify(
+            let issuers = build_test_issuers(vec![issuer]);
+            let proven = issuers.verify_token(
                 text(0, "token"),
                 &TokenPolicy::default(),
                 UnixMillis(seconds * 1000),
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(verify(6, 0), Some(TokenRejection::Signature));
     }
 
-    fn issuers_of(issuers: Vec<Issuer>) -> Issuers {
+    fn build_test_issuers(issuers: Vec<Issuer>) -> Issuers {
         Issuers::new(&[Consumer {
             name: "app".to_owned(),
             id: None,
@@ -199,11 +199,11 @@ mod tests {
             fetch: crate::jwt::jwks::FetchOptions::default(),
         };
         let issuers =
-            |urls: [&str; 3]| issuers_of(["a", "b", "c"].into_iter().zip(urls).map(issuer).collect());
+            |urls: [&str; 3]| build_test_issuers(["a", "b", "c"].into_iter().zip(urls).map(issuer).collect());
         let previous = issuers(["https://a/", "https://a/", "https://b/"]);
         assert_eq!(previous.jwks_caches().len(), 2);
         let mut next = issuers(["https://a/", "https://c/", "https://c/"]);
-        next.reuse_caches(&previous);
+        next.reuse_jwks_caches(&previous);
         let known = previous.jwks_caches();
         let is_kept = |one: &Arc<JwksCache>| known.iter().any(|known| Arc::ptr_eq(known, one));
         assert_eq!(next.jwks_caches().iter().filter(|one| is_kept(one)).count(), 1);

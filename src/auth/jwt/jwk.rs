@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::key::TokenKey;
 
 /// Maximum number of keys per document; large providers publish about ten.
-const KEYS_MAX: usize = 100;
+const JWKS_KEYS_MAX: usize = 100;
 
 /// The minimum RSA modulus size. ring does not verify signatures of keys below 2,048 bits.
 const MODULUS_BYTES_MIN: usize = 256;
@@ -31,12 +31,12 @@ pub(crate) struct Jwk {
 
 /// Returns the usable keys of a JWKS, or of a map from key ID to PEM as Google publishes. Symmetric keys, encryption keys and
 /// unsupported key types are skipped.
-pub(crate) fn parse(document: &[u8]) -> Vec<Jwk> {
+pub(crate) fn parse_jwks(document: &[u8]) -> Vec<Jwk> {
     let Ok(Value::Object(document)) = serde_json::from_slice(document) else {
         return Vec::new();
     };
     if let Some(Value::Array(keys)) = document.get("keys") {
-        return keys.iter().take(KEYS_MAX).filter_map(from_jwk).collect();
+        return keys.iter().take(JWKS_KEYS_MAX).filter_map(parse_jwk).collect();
     }
     let from_pem = |(id, pem): (&String, &Value)| {
         Some(Jwk {
@@ -45,10 +45,10 @@ pub(crate) fn parse(document: &[u8]) -> Vec<Jwk> {
             key: TokenKey::of_pem(pem.as_str()?).ok()?,
         })
     };
-    document.iter().take(KEYS_MAX).filter_map(from_pem).collect()
+    document.iter().take(JWKS_KEYS_MAX).filter_map(from_pem).collect()
 }
 
-pub(crate) fn from_jwk(jwk: &Value) -> Option<Jwk> {
+pub(crate) fn parse_jwk(jwk: &Value) -> Option<Jwk> {
     let text = |name| jwk.get(name)?.as_str().filter(|text| !text.is_empty());
     if text("use").is_some_and(|usage| usage != "sig") {
         return None;
@@ -120,19 +120,19 @@ mod tests {
     use super::*;
     use crate::credential_source::BASE64;
 
-    fn fixtures() -> Value {
+    fn load_test_fixtures() -> Value {
         serde_json::from_str(include_str!("tests/tokens.json")).unwrap()
     }
 
-    fn verifies(document: &Value, fixture: &Value) -> bool {
+    fn jwks_verifies_fixture(document: &Value, fixture: &Value) -> bool {
         let token = Token::parse(fixture["token"].as_str().unwrap()).unwrap();
-        let keys = parse(document.to_string().as_bytes());
+        let keys = parse_jwks(document.to_string().as_bytes());
         token.is_signed_by(keys.iter().map(|jwk| &jwk.key))
     }
 
     #[test]
     fn sign_bytes_padding_and_the_standard_alphabet_are_accepted() {
-        for fixture in fixtures()["signed"].as_array().unwrap() {
+        for fixture in load_test_fixtures()["signed"].as_array().unwrap() {
             let mut jwk = fixture["jwk"].clone();
             let sign: &[u8] = if jwk["kty"] == "OKP" { &[] } else { &[0] };
             for name in ["n", "e", "x", "y"] {
@@ -140,7 +140,7 @@ mod tests {
                     jwk[name] = BASE64.encode([sign, &bytes].concat()).into();
                 }
             }
-            assert!(verifies(&json!({ "keys": [jwk] }), fixture), "{jwk}");
+            assert!(jwks_verifies_fixture(&json!({ "keys": [jwk] }), fixture), "{jwk}");
         }
         assert_eq!(coordinate("AQ", 3), Some(vec![0, 0, 1]));
         assert_eq!(coordinate("AQEB", 2), None);
@@ -148,18 +148,21 @@ mod tests {
 
     #[test]
     fn certificates_and_maps_of_pem_keys_are_accepted() {
-        let fixtures = fixtures();
+        let fixtures = load_test_fixtures();
         let first = &fixtures["signed"][0];
-        assert!(verifies(&json!({ "k1": first["public_key"], "note": 1 }), first));
+        assert!(jwks_verifies_fixture(
+            &json!({ "k1": first["public_key"], "note": 1 }),
+            first
+        ));
         let certified = &fixtures["certified"];
         let jwk = json!({ "kty": "RSA", "x5c": [certified["certificate"]] });
-        assert!(verifies(&json!({ "keys": [jwk] }), certified));
-        assert!(!verifies(&json!({ "keys": [jwk] }), first));
+        assert!(jwks_verifies_fixture(&json!({ "keys": [jwk] }), certified));
+        assert!(!jwks_verifies_fixture(&json!({ "keys": [jwk] }), first));
     }
 
     #[test]
     fn keys_for_other_purposes_are_skipped() {
-        let fixtures = fixtures();
+        let fixtures = load_test_fixtures();
         for (name, value) in [
             ("use", "enc"),
             ("alg", "RSA-OAEP"),
@@ -169,7 +172,7 @@ mod tests {
         ] {
             let mut jwk = fixtures["signed"][0]["jwk"].clone();
             jwk[name] = value.into();
-            assert!(from_jwk(&jwk).is_none(), "{name}: {value}");
+            assert!(parse_jwk(&jwk).is_none(), "{name}: {value}");
         }
     }
 }

@@ -9,6 +9,6 @@ pub(crate) struct Jwk {
     pub(crate) key: TokenKey,
 }
 
-pub(crate) fn parse(_document: &[u8]) -> Vec<Jwk> {
+pub(crate) fn parse_jwks(_document: &[u8]) -> Vec<Jwk> {
     Vec::new()
 }

@@ -151,9 +151,9 @@ pub struct JwksCache {
     options: FetchOptions,
     /// The cached keys; `None` until the first successful fetch.
     keys: ArcSwapOption<Vec<Jwk>>,
-    is_missed: AtomicBool,
+    has_key_miss: AtomicBool,
     /// The key IDs that were not in the cache. Never locked for a token with a cached key.
-    misses: Mutex<KeyMisses>,
+    key_misses: Mutex<KeyMisses>,
     last_error: ArcSwapOption<String>,
 }
 
@@ -174,8 +174,8 @@ impl JwksCache {
             url: url.clone(),
             options: options.clone(),
             keys: ArcSwapOption::empty(),
-            is_missed: AtomicBool::new(false),
-            misses: Mutex::default(),
+            has_key_miss: AtomicBool::new(false),
+            key_misses: Mutex::default(),
             last_error: ArcSwapOption::empty(),
         })
     }
@@ -203,13 +203,13 @@ impl JwksCache {
 
     /// Marks the start of a fetch. The next [`Self::renew`] resolves all key IDs that were missed before this call.
     pub fn fetch_started(&self) {
-        self.is_missed.store(false, SeqCst);
-        self.misses().fetch_started();
+        self.has_key_miss.store(false, SeqCst);
+        self.key_misses().record_fetch_start();
     }
 
     /// Sets whether fetches are paused after a successful one. Unknown key IDs are then rejected without waiting for a fetch.
     pub fn set_paused(&self, is_paused: bool) {
-        self.misses().set_paused(is_paused);
+        self.key_misses().set_fetch_paused(is_paused);
     }
 
     /// Replaces the cached keys with those in `document`, and returns their number.
@@ -217,21 +217,21 @@ impl JwksCache {
     /// # Errors
     /// It has no usable key. The cache is unchanged.
     pub fn renew(&self, document: &[u8]) -> Result<usize, EmptyJwks> {
-        let keys = jwk::parse(document);
+        let keys = jwk::parse_jwks(document);
         let count = keys.len();
         if count == 0 {
             return Err(EmptyJwks);
         }
-        let mut misses = self.misses();
+        let mut misses = self.key_misses();
         self.keys.store(Some(Arc::new(keys)));
-        misses.fetch_succeeded();
+        misses.record_fetch_success();
         self.last_error.store(None);
         Ok(count)
     }
 
     /// Records why a fetch failed.
     #[doc(hidden)]
-    pub fn fetch_failed(&self, reason: String) {
+    pub fn record_fetch_failure(&self, reason: String) {
         self.last_error.store(Some(reason.into()));
     }
 
@@ -252,7 +252,7 @@ impl JwksCache {
     /// Returns whether a token has needed an uncached key since the last call, and clears that flag.
     #[must_use]
     pub fn is_missed(&self) -> bool {
-        self.is_missed.swap(false, SeqCst)
+        self.has_key_miss.swap(false, SeqCst)
     }
 
     /// Verifies the signature of `token`. `tenant` is set for multi-tenant issuers.
@@ -261,7 +261,7 @@ impl JwksCache {
         let keys = cached.as_deref().ok_or(TokenRejection::KeysUnavailable)?;
         let id = token.key_id();
         let is_for_tenant = |jwk: &&Jwk| match (tenant, &jwk.issuer) {
-            (Some(tenant), Some(issuer)) => tenant.accepts_key_of(issuer),
+            (Some(tenant), Some(issuer)) => tenant.accepts_key_issuer(issuer),
             _ => true,
         };
         let is_named = |jwk: &&Jwk| id.is_none() || jwk.id.is_none() || jwk.id.as_deref() == id;
@@ -277,23 +277,23 @@ impl JwksCache {
             None => TokenRejection::Signature,
             Some(id) => {
                 let id = CredentialHash::of_key(id.as_bytes());
-                let mut misses = self.misses();
+                let mut misses = self.key_misses();
                 // A fetch that ended since `cached` was loaded may have found the key.
                 let is_cached = |now: &Vec<Jwk>| std::ptr::eq(now, keys);
                 let is_current = self.keys.load().as_deref().is_some_and(is_cached);
-                if misses.record(id) && is_current {
+                if misses.record_and_check_absent(id) && is_current {
                     TokenRejection::UnknownKey
                 } else {
                     TokenRejection::KeysUnavailable
                 }
             }
         };
-        self.is_missed.store(true, SeqCst);
+        self.has_key_miss.store(true, SeqCst);
         Err(rejection)
     }
 
-    fn misses(&self) -> MutexGuard<'_, KeyMisses> {
-        self.misses.lock().unwrap_or_else(PoisonError::into_inner)
+    fn key_misses(&self) -> MutexGuard<'_, KeyMisses> {
+        self.key_misses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -24,7 +24,7 @@ pub struct TokenKey {
     /// The algorithm that the key is restricted to. `None` allows all algorithms of its key type.
     algorithm: Option<Algorithm>,
     /// The key as written in the configuration, for comparison and output.
-    text: String,
+    source_text: String,
     fingerprint: [u8; 32],
 }
 
@@ -49,7 +49,7 @@ pub enum NoKey {
 }
 
 /// A signed message and its signature.
-pub(crate) struct Signed<'t> {
+pub(crate) struct SignedMessage<'t> {
     pub(crate) message: &'t [u8],
     /// The signature in base64url.
     pub(crate) signature: &'t str,
@@ -123,7 +123,7 @@ impl TokenKey {
             fingerprint: material.finalize().into(),
             key,
             algorithm: None,
-            text: text.to_owned(),
+            source_text: text.to_owned(),
         }
     }
 
@@ -147,7 +147,7 @@ impl TokenKey {
     /// Returns the key as written in the configuration.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.text
+        &self.source_text
     }
 
     /// Returns whether the key is a shared secret rather than a public key.
@@ -157,7 +157,7 @@ impl TokenKey {
     }
 
     /// Verifies the signature in `signed` with this key and the token's `algorithm`.
-    pub(crate) fn confirms(&self, algorithm: &str, signed: &Signed<'_>) -> bool {
+    pub(crate) fn verifies_signature(&self, algorithm: &str, signed: &SignedMessage<'_>) -> bool {
         static INSTALL_PROVIDER: Once = Once::new();
         // A provider that is already installed in this process performs the same checks.
         INSTALL_PROVIDER.call_once(|| {
@@ -174,7 +174,7 @@ impl TokenKey {
 
 impl PartialEq for TokenKey {
     fn eq(&self, other: &Self) -> bool {
-        (&self.text, self.algorithm) == (&other.text, other.algorithm)
+        (&self.source_text, self.algorithm) == (&other.source_text, other.algorithm)
     }
 }
 
@@ -258,10 +258,10 @@ mod tests {
     use super::super::token::Token;
     use super::*;
 
-    const TOKENS: &str = include_str!("tests/tokens.json");
+    const TOKEN_FIXTURES_JSON: &str = include_str!("tests/tokens.json");
 
-    fn fixtures() -> serde_json::Value {
-        serde_json::from_str(TOKENS).unwrap()
+    fn load_token_fixtures() -> serde_json::Value {
+        serde_json::from_str(TOKEN_FIXTURES_JSON).unwrap()
     }
 
     /// RFC 7515, appendix A.1.
@@ -283,13 +283,13 @@ mod tests {
 
     #[test]
     fn each_algorithm_confirms_what_its_key_has_signed_and_nothing_else() {
-        let fixtures = fixtures();
+        let fixtures = load_token_fixtures();
         let signed = fixtures["signed"].as_array().unwrap();
         assert_eq!(signed.len(), 9);
         let text = |fixture: &serde_json::Value, key: &str| fixture[key].as_str().unwrap().to_owned();
         for fixture in signed {
             let (algorithm, pem) = (text(fixture, "algorithm"), text(fixture, "public_key"));
-            let jwk = super::super::jwk::from_jwk(&fixture["jwk"]).unwrap();
+            let jwk = super::super::jwk::parse_jwk(&fixture["jwk"]).unwrap();
             assert_eq!(jwk.id, Some(algorithm.to_lowercase()));
             let keys = [TokenKey::of_pem(&pem).unwrap(), jwk.key];
             for other in signed {
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn a_key_that_could_confirm_nothing_says_why() {
-        let refused = &fixtures()["refused"];
+        let refused = &load_token_fixtures()["refused"];
         let of_pem = |text: &str| TokenKey::of_pem(text).unwrap_err();
         assert_eq!(of_pem(refused["short"].as_str().unwrap()), NoKey::Short);
         assert_eq!(of_pem(refused["curve"].as_str().unwrap()), NoKey::Curve);

@@ -12,7 +12,7 @@ pub struct TokenKey {
 /// The error type for an invalid key. It cannot occur, because this build does not parse keys.
 pub type NoKey = std::convert::Infallible;
 
-pub(crate) struct Signed<'t> {
+pub(crate) struct SignedMessage<'t> {
     pub(crate) message: &'t [u8],
     pub(crate) signature: &'t str,
 }
@@ -57,7 +57,7 @@ impl TokenKey {
         &[0; 32]
     }
 
-    pub(crate) fn confirms(&self, _algorithm: &str, _signed: &Signed<'_>) -> bool {
+    pub(crate) fn verifies_signature(&self, _algorithm: &str, _signed: &SignedMessage<'_>) -> bool {
         false
     }
 }

@@ -14,38 +14,38 @@ const KEY_IDS_MAX: usize = 1024;
 /// Hashes of key IDs, by the progress of their lookup.
 #[derive(Debug, Default)]
 pub(crate) struct KeyMisses {
-    awaiting_fetch: HashSet<CredentialHash>,
-    in_fetch: HashSet<CredentialHash>,
+    ids_awaiting_fetch: HashSet<CredentialHash>,
+    ids_in_current_fetch: HashSet<CredentialHash>,
     absent_ids: HashSet<CredentialHash>,
     is_fetch_paused: bool,
 }
 
 impl KeyMisses {
     /// Records a miss. Returns whether the key counts as absent.
-    pub(crate) fn record(&mut self, id: CredentialHash) -> bool {
+    pub(crate) fn record_and_check_absent(&mut self, id: CredentialHash) -> bool {
         let is_absent = self.absent_ids.contains(&id);
-        if !is_absent && self.awaiting_fetch.len() < KEY_IDS_MAX {
-            self.awaiting_fetch.insert(id);
+        if !is_absent && self.ids_awaiting_fetch.len() < KEY_IDS_MAX {
+            self.ids_awaiting_fetch.insert(id);
         }
         is_absent || self.is_fetch_paused
     }
 
-    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+    pub(crate) fn set_fetch_paused(&mut self, is_paused: bool) {
         self.is_fetch_paused = is_paused;
     }
 
-    pub(crate) fn fetch_started(&mut self) {
+    pub(crate) fn record_fetch_start(&mut self) {
         self.is_fetch_paused = false;
-        self.in_fetch = std::mem::take(&mut self.awaiting_fetch);
+        self.ids_in_current_fetch = std::mem::take(&mut self.ids_awaiting_fetch);
     }
 
     /// Marks the key IDs of the finished fetch as absent. This includes IDs that it found, which is harmless: cached keys are
     /// searched first.
-    pub(crate) fn fetch_succeeded(&mut self) {
-        if self.absent_ids.len() + self.in_fetch.len() > KEY_IDS_MAX {
+    pub(crate) fn record_fetch_success(&mut self) {
+        if self.absent_ids.len() + self.ids_in_current_fetch.len() > KEY_IDS_MAX {
             self.absent_ids.clear();
         }
-        self.absent_ids.extend(self.in_fetch.drain());
+        self.absent_ids.extend(self.ids_in_current_fetch.drain());
     }
 }
 
@@ -57,26 +57,32 @@ mod tests {
     fn a_pause_decides_misses_only_until_the_next_fetch_starts() {
         let id = CredentialHash::of_key(b"new");
         let mut misses = KeyMisses::default();
-        misses.set_paused(true);
-        assert!(misses.record(id));
-        misses.fetch_started();
-        assert!(!misses.record(id));
+        misses.set_fetch_paused(true);
+        assert!(misses.record_and_check_absent(id));
+        misses.record_fetch_start();
+        assert!(!misses.record_and_check_absent(id));
     }
 
     #[test]
     fn only_a_fetch_that_started_after_the_miss_proves_absence() {
         let id = |number: usize| CredentialHash::of_key(&number.to_be_bytes());
         let mut misses = KeyMisses::default();
-        assert!(!misses.record(id(0)));
-        misses.fetch_started();
-        assert!(!misses.record(id(1)));
-        misses.fetch_succeeded();
-        assert_eq!([misses.record(id(0)), misses.record(id(1))], [true, false]);
+        assert!(!misses.record_and_check_absent(id(0)));
+        misses.record_fetch_start();
+        assert!(!misses.record_and_check_absent(id(1)));
+        misses.record_fetch_success();
+        assert_eq!(
+            [
+                misses.record_and_check_absent(id(0)),
+                misses.record_and_check_absent(id(1))
+            ],
+            [true, false]
+        );
         for number in 2..3 * KEY_IDS_MAX {
-            misses.record(id(number));
+            misses.record_and_check_absent(id(number));
         }
-        misses.fetch_started();
-        misses.fetch_succeeded();
+        misses.record_fetch_start();
+        misses.record_fetch_success();
         assert_eq!(misses.absent_ids.len(), KEY_IDS_MAX);
     }
 }

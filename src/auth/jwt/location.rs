@@ -22,7 +22,7 @@ pub enum TokenLocation {
 
 impl TokenLocation {
     /// Returns the token at this location in `headers` or `query`. A duplicated header yields `None`.
-    pub(crate) fn token<'r>(&self, headers: &'r HeaderMap, query: &'r str) -> Option<Cow<'r, str>> {
+    pub(crate) fn extract_token<'r>(&self, headers: &'r HeaderMap, query: &'r str) -> Option<Cow<'r, str>> {
         let token = match self {
             Self::Header(name) => {
                 let value = single_header(headers, name).ok().flatten()?;
@@ -40,7 +40,7 @@ impl TokenLocation {
     }
 
     /// Removes the token from the headers that are sent upstream. Does nothing for a query parameter.
-    pub(crate) fn strip(&self, headers: &mut HeaderMap) {
+    pub(crate) fn strip_token(&self, headers: &mut HeaderMap) {
         match self {
             Self::Header(name) => drop(headers.remove(name)),
             Self::Cookie(name) => {
@@ -125,7 +125,7 @@ impl TokenLocation {
 mod tests {
     use super::*;
 
-    fn headers(fields: &[(&'static str, &'static str)]) -> HeaderMap {
+    fn header_map(fields: &[(&'static str, &'static str)]) -> HeaderMap {
         let field = |(name, value): &(&'static str, &'static str)| {
             (HeaderName::from_static(name), HeaderValue::from_static(value))
         };
@@ -148,7 +148,7 @@ mod tests {
         ] {
             let value = HeaderValue::from_bytes(value.as_bytes()).unwrap();
             let headers = HeaderMap::from_iter([(HeaderName::from_static(name), value)]);
-            let token = TokenLocation::parse(place).unwrap().token(&headers, "");
+            let token = TokenLocation::parse(place).unwrap().extract_token(&headers, "");
             assert_eq!(token.as_deref(), expected, "{headers:?}");
         }
     }
@@ -157,7 +157,7 @@ mod tests {
     fn hiding_a_cookie_keeps_others_that_are_not_ascii() {
         let value = HeaderValue::from_bytes("city=Köln; s=t; flag".as_bytes()).unwrap();
         let mut headers = HeaderMap::from_iter([(COOKIE, value)]);
-        TokenLocation::Cookie("s".to_owned()).strip(&mut headers);
+        TokenLocation::Cookie("s".to_owned()).strip_token(&mut headers);
         assert_eq!(headers[COOKIE].as_bytes(), "city=Köln; flag".as_bytes());
     }
 
@@ -173,9 +173,13 @@ mod tests {
             let rest = place.strip_prefix("jwt").unwrap();
             let found = TokenLocation::parse(rest).unwrap();
             assert_eq!(found.to_string(), place);
-            let mut headers = headers(fields);
-            assert_eq!(found.token(&headers, query).as_deref(), Some("t"), "{place}");
-            found.strip(&mut headers);
+            let mut headers = header_map(fields);
+            assert_eq!(
+                found.extract_token(&headers, query).as_deref(),
+                Some("t"),
+                "{place}"
+            );
+            found.strip_token(&mut headers);
             let cookies = headers.get(COOKIE).map_or("", |value| value.to_str().unwrap());
             assert_eq!(
                 (cookies, headers.len()),

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 
 use sha2::{Digest as _, Sha256};
 
-use super::key::{Signed, TokenKey};
+use super::key::{SignedMessage, TokenKey};
 
 /// The maximum entries in each of the two generations, which is the capacity of a table with 8,192 slots. Both take 528 KiB in
 /// total.
@@ -26,10 +26,10 @@ thread_local! {
 pub(crate) fn is_signed_by_any<'k>(
     keys: impl Iterator<Item = &'k TokenKey> + Clone,
     algorithm: &str,
-    signed: &Signed<'_>,
+    signed: &SignedMessage<'_>,
 ) -> bool {
     let mut keys = keys.filter(|key| key.is_for(algorithm));
-    let verify = |key: &TokenKey| key.confirms(algorithm, signed);
+    let verify = |key: &TokenKey| key.verifies_signature(algorithm, signed);
     // An HMAC costs no more than a lookup.
     if keys.clone().all(TokenKey::is_secret) {
         return keys.any(verify);
@@ -40,8 +40,8 @@ pub(crate) fn is_signed_by_any<'k>(
 /// Approximates least recently used eviction: when the current generation is full, the previous one is dropped.
 #[derive(Default)]
 struct SignatureCache {
-    current: HashSet<CacheKey>,
-    previous: HashSet<CacheKey>,
+    current_generation: HashSet<CacheKey>,
+    previous_generation: HashSet<CacheKey>,
 }
 
 impl SignatureCache {
@@ -50,7 +50,7 @@ impl SignatureCache {
     fn verify<'k>(
         &mut self,
         mut keys: impl Iterator<Item = &'k TokenKey> + Clone,
-        signed: &Signed<'_>,
+        signed: &SignedMessage<'_>,
         verify: impl Fn(&TokenKey) -> bool,
     ) -> bool {
         let token = Sha256::new().chain_update(signed.message).chain_update(b".");
@@ -61,7 +61,7 @@ impl SignatureCache {
                 .finalize()
                 .into()
         };
-        if keys.clone().any(|key| self.refresh(entry(key))) {
+        if keys.clone().any(|key| self.promote_if_cached(entry(key))) {
             return true;
         }
         let signer = keys.find(|key| verify(key));
@@ -69,11 +69,11 @@ impl SignatureCache {
     }
 
     /// Whether `entry` is cached. If so, it moves to the current generation.
-    fn refresh(&mut self, entry: CacheKey) -> bool {
-        if self.current.contains(&entry) {
+    fn promote_if_cached(&mut self, entry: CacheKey) -> bool {
+        if self.current_generation.contains(&entry) {
             return true;
         }
-        let is_cached = self.previous.contains(&entry);
+        let is_cached = self.previous_generation.contains(&entry);
         if is_cached {
             self.insert(entry);
         }
@@ -81,11 +81,11 @@ impl SignatureCache {
     }
 
     fn insert(&mut self, entry: CacheKey) {
-        if self.current.len() == GENERATION_CAPACITY {
-            std::mem::swap(&mut self.current, &mut self.previous);
-            self.current.clear();
+        if self.current_generation.len() == GENERATION_CAPACITY {
+            std::mem::swap(&mut self.current_generation, &mut self.previous_generation);
+            self.current_generation.clear();
         }
-        self.current.insert(entry);
+        self.current_generation.insert(entry);
     }
 }
 
@@ -97,14 +97,19 @@ mod tests {
 
     use super::*;
 
-    fn key(modulus: u8) -> TokenKey {
+    fn test_rsa_key(modulus: u8) -> TokenKey {
         TokenKey::new(DecodingKey::from_rsa_raw_components(&[modulus], &[3]), "")
     }
 
     /// Returns the result and the number of verifications. Only `key(1)` has signed anything, always with `valid`.
-    fn check(cache: &mut SignatureCache, keys: &[TokenKey], message: &str, signature: &str) -> (bool, u32) {
-        let (signer, verifications) = (key(1), Cell::new(0));
-        let signed = Signed {
+    fn verify_counting_misses(
+        cache: &mut SignatureCache,
+        keys: &[TokenKey],
+        message: &str,
+        signature: &str,
+    ) -> (bool, u32) {
+        let (signer, verifications) = (test_rsa_key(1), Cell::new(0));
+        let signed = SignedMessage {
             message: message.as_bytes(),
             signature,
         };
@@ -117,33 +122,40 @@ mod tests {
 
     #[test]
     fn only_the_same_token_with_the_same_key_skips_verification() {
-        let (cache, keys) = (&mut SignatureCache::default(), [key(2), key(1)]);
-        assert_eq!(check(cache, &keys, "a", "valid"), (true, 2));
-        assert_eq!(check(cache, &keys, "a", "valid"), (true, 0));
-        assert_eq!(check(cache, &[key(1)], "a", "valid"), (true, 0), "after a reload");
+        let (cache, keys) = (&mut SignatureCache::default(), [test_rsa_key(2), test_rsa_key(1)]);
+        assert_eq!(verify_counting_misses(cache, &keys, "a", "valid"), (true, 2));
+        assert_eq!(verify_counting_misses(cache, &keys, "a", "valid"), (true, 0));
         assert_eq!(
-            check(cache, &[key(2)], "a", "valid"),
+            verify_counting_misses(cache, &[test_rsa_key(1)], "a", "valid"),
+            (true, 0),
+            "after a reload"
+        );
+        assert_eq!(
+            verify_counting_misses(cache, &[test_rsa_key(2)], "a", "valid"),
             (false, 1),
             "after key removal"
         );
-        assert_eq!(check(cache, &keys, "b", "valid"), (true, 2));
+        assert_eq!(verify_counting_misses(cache, &keys, "b", "valid"), (true, 2));
         for _ in 0..2 {
-            assert_eq!(check(cache, &keys, "a", "forged"), (false, 2));
+            assert_eq!(verify_counting_misses(cache, &keys, "a", "forged"), (false, 2));
         }
     }
 
     #[test]
     fn the_size_is_bounded_and_tokens_in_use_stay_cached() {
-        let (cache, keys) = (&mut SignatureCache::default(), [key(1)]);
-        check(cache, &keys, "once", "valid");
-        check(cache, &keys, "in use", "valid");
+        let (cache, keys) = (&mut SignatureCache::default(), [test_rsa_key(1)]);
+        verify_counting_misses(cache, &keys, "once", "valid");
+        verify_counting_misses(cache, &keys, "in use", "valid");
         for number in 0..3 * GENERATION_CAPACITY {
-            check(cache, &keys, &number.to_string(), "valid");
+            verify_counting_misses(cache, &keys, &number.to_string(), "valid");
             if number % 5000 == 0 {
-                assert_eq!(check(cache, &keys, "in use", "valid"), (true, 0));
+                assert_eq!(verify_counting_misses(cache, &keys, "in use", "valid"), (true, 0));
             }
         }
-        assert!(cache.current.capacity() + cache.previous.capacity() <= 2 * GENERATION_CAPACITY);
-        assert_eq!(check(cache, &keys, "once", "valid"), (true, 1));
+        assert!(
+            cache.current_generation.capacity() + cache.previous_generation.capacity()
+                <= 2 * GENERATION_CAPACITY
+        );
+        assert_eq!(verify_counting_misses(cache, &keys, "once", "valid"), (true, 1));
     }
 }

@@ -27,7 +27,7 @@ impl<'t> Tenant<'t> {
     }
 
     /// Whether a key published for `issuer` may sign for this tenant. The shared JWKS also lists keys of single tenants.
-    pub(crate) fn accepts_key_of(self, issuer: &str) -> bool {
+    pub(crate) fn accepts_key_issuer(self, issuer: &str) -> bool {
         issuer.replace(TENANT_PLACEHOLDER, self.id) == self.issuer
     }
 }

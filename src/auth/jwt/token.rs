@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use weir_rules::UnixMillis;
 
 use super::claims::{Claims, RequiredClaim};
-use super::key::{Signed, TokenKey};
+use super::key::{SignedMessage, TokenKey};
 use super::signature_cache::is_signed_by_any;
 use crate::credential_source::BASE64_URL;
 use crate::rejection::TokenRejection;
@@ -122,7 +122,7 @@ impl<'t> Token<'t> {
         &self,
         keys: impl IntoIterator<Item = &'k TokenKey, IntoIter: Clone>,
     ) -> bool {
-        let signed = Signed {
+        let signed = SignedMessage {
             message: self.signing_input.as_bytes(),
             signature: self.signature,
         };
@@ -177,7 +177,7 @@ impl<'t> Token<'t> {
 mod tests {
     use super::*;
 
-    fn token(claims: &Value) -> String {
+    fn encode_test_token(claims: &Value) -> String {
         let part = |json: &Value| BASE64_URL.encode(json.to_string());
         format!(
             "{}.{}.",
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn a_token_holds_from_its_beginning_until_its_end() {
-        let text = token(&serde_json::json!({ "nbf": 100, "exp": 200 }));
+        let text = encode_test_token(&serde_json::json!({ "nbf": 100, "exp": 200 }));
         let token = Token::parse(&text).unwrap();
         let required = |exp, nbf| TimeChecks::Required { exp, nbf };
         for (times, lifetime_max, expected) in [
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn leeway_extends_expiry_only_when_configured() {
-        let text = token(&serde_json::json!({ "nbf": 100, "exp": 200 }));
+        let text = encode_test_token(&serde_json::json!({ "nbf": 100, "exp": 200 }));
         let token = Token::parse(&text).unwrap();
         for (leeway, first, last) in [(None, 40, 199), (Some(5), 95, 204)] {
             let policy = TokenPolicy {
@@ -240,7 +240,7 @@ mod tests {
             (serde_json::json!({ "exp": "tomorrow" }), false, false),
             (serde_json::json!({ "exp": 9.5 }), true, true),
         ] {
-            let text = token(&claims);
+            let text = encode_test_token(&claims);
             let token = Token::parse(&text).unwrap();
             let required_exp = TokenPolicy {
                 times: TimeChecks::Required {
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn the_issuer_stands_in_a_claim_or_else_in_the_header() {
-        let text = token(&serde_json::json!({ "iss": "app", "sub": 7, "empty": "" }));
+        let text = encode_test_token(&serde_json::json!({ "iss": "app", "sub": 7, "empty": "" }));
         let token = Token::parse(&text).unwrap();
         assert_eq!(
             [token.issuer("iss"), token.issuer("kid")],
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn what_is_no_token_is_told_from_one() {
-        let good = token(&serde_json::json!({}));
+        let good = encode_test_token(&serde_json::json!({}));
         assert!(Token::parse(&good).is_some());
         let critical = format!(
             "{}.{}.",
@@ -322,7 +322,7 @@ mod tests {
             (serde_json::json!({ "client_id": "api" }), false),
             (serde_json::json!({}), false),
         ] {
-            let text = token(&claims);
+            let text = encode_test_token(&claims);
             let token = Token::parse(&text).unwrap();
             assert_eq!(token.has_audience(&["api".to_owned()]), expected, "{claims}");
             assert!(token.has_audience(&[]));

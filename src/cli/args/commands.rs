@@ -13,7 +13,7 @@ use super::run::RunArgs;
 use crate::args::admin_node::AdminNode;
 
 #[cfg(feature = "experiments")]
-use weir_experiments::args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
+use weir_experiments::args::{DemoArgs, EchoArgs, ReferenceGatewayArgs, SimArgs};
 #[cfg(feature = "experiments")]
 use weir_experiments::compare::CompareArgs;
 
@@ -50,7 +50,7 @@ pub enum Command {
     /// Run the Redis-based reference gateway for `weir compare`.
     #[command(hide = true)]
     #[cfg(feature = "experiments")]
-    Reference(ReferenceArgs),
+    Reference(ReferenceGatewayArgs),
     /// Simulate a cluster and report its rate limit accuracy.
     #[cfg(feature = "experiments")]
     Sim(SimArgs),

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use weir_core::{Money, RuleError, WindowLimit};
+use weir_core::{MicroDollars, RuleError, WindowLimit};
 
 use super::AdminNode;
 
 /// Validates a limit, and returns its canonical text. Dollar amounts are not converted, because only the node knows whether the
 /// rule counts money.
 fn parse_limit(text: &str) -> Result<String, RuleError> {
-    let limit: WindowLimit = Money::to_hits(text, true)?.parse()?;
+    let limit: WindowLimit = MicroDollars::to_hits(text, true)?.parse()?;
     Ok(if text.contains('$') {
-        Money::limit_text(limit)
+        MicroDollars::format_limit_in_dollars(limit)
     } else {
         limit.to_string()
     })

@@ -36,8 +36,8 @@ pub(crate) const ADMIN_ADDRESS: &str = "127.0.0.1:17946";
 /// Flags of `weir ratelimit`.
 #[derive(Debug)]
 pub struct RatelimitArgs {
-    pub(crate) run: RunArgs,
-    pub(crate) peer_service: Option<String>,
+    pub(crate) run_args: RunArgs,
+    pub(crate) peer_dns_name: Option<String>,
 }
 
 impl Args for RatelimitArgs {
@@ -46,7 +46,7 @@ impl Args for RatelimitArgs {
             .long("peer-service")
             .env("WEIR_PEER_SERVICE")
             .value_name("HOST:PORT")
-            .value_parser(peer_service)
+            .value_parser(parse_peer_service)
             .help(
                 "gRPC address that reaches any node, for peer discovery, or `off` [default: the Service that \
                  leads to this node; off with --seed or --dns]",
@@ -84,26 +84,26 @@ impl FromArgMatches for RatelimitArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let peer_service = matches.get_one::<String>("peer_service");
         Ok(Self {
-            run: RunArgs::from_arg_matches(matches)?,
-            peer_service: peer_service.filter(|text| !text.is_empty()).cloned(),
+            run_args: RunArgs::from_arg_matches(matches)?,
+            peer_dns_name: peer_service.filter(|text| !text.is_empty()).cloned(),
         })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
         let updated = Self::from_arg_matches(matches)?;
-        self.peer_service = updated.peer_service.or(self.peer_service.take());
-        self.run.update_from_arg_matches(matches)
+        self.peer_dns_name = updated.peer_dns_name.or(self.peer_dns_name.take());
+        self.run_args.update_from_arg_matches(matches)
     }
 }
 
 impl RatelimitArgs {
     /// Returns whether `flag` or its variable is set.
     pub(crate) fn has_flag(&self, flag: &str) -> bool {
-        !self.run.given(flag).is_empty()
+        !self.run_args.given(flag).is_empty()
     }
 }
 
-fn peer_service(text: &str) -> Result<String, &'static str> {
+fn parse_peer_service(text: &str) -> Result<String, &'static str> {
     let is_address = text
         .rsplit_once(':')
         .is_some_and(|(host, port)| !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok());

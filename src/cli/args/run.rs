@@ -22,11 +22,11 @@ macro_rules! run_args {
             )*)*
         }
 
-        const FIELDS: &[Field] = &[$($(Field {
-            name: stringify!($field),
+        const FIELDS: &[FlagSpec] = &[$($(FlagSpec {
+            field_name: stringify!($field),
             flag: $flag,
-            heading: $heading,
-            parser: <$value as Given>::parser,
+            help_heading: $heading,
+            parser: <$value as FlagValue>::parser,
         },)*)*];
 
         impl RunArgs {
@@ -40,7 +40,7 @@ macro_rules! run_args {
             /// The values of `flag`, including empty ones.
             pub(crate) fn given_or_empty(&self, flag: &str) -> Vec<String> {
                 match flag {
-                    $($($flag => self.$field.texts(),)*)*
+                    $($($flag => self.$field.to_strings(),)*)*
                     _ => Vec::new(),
                 }
             }
@@ -48,12 +48,12 @@ macro_rules! run_args {
 
         impl FromArgMatches for RunArgs {
             fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-                Ok(Self { $($($field: Given::of(matches, stringify!($field)),)*)* })
+                Ok(Self { $($($field: FlagValue::from_matches(matches, stringify!($field)),)*)* })
             }
 
             fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
                 $($(if matches.contains_id(stringify!($field)) {
-                    self.$field = Given::of(matches, stringify!($field));
+                    self.$field = FlagValue::from_matches(matches, stringify!($field));
                 })*)*
                 Ok(())
             }
@@ -158,7 +158,12 @@ impl fmt::Debug for RunArgs {
             arguments.any(|argument| argument.flag == Some(flag) && argument.is_secret)
         };
         let mut fields = f.debug_struct("RunArgs");
-        for Field { name, flag, .. } in FIELDS {
+        for FlagSpec {
+            field_name: name,
+            flag,
+            ..
+        } in FIELDS
+        {
             match self.given(flag) {
                 texts if texts.is_empty() || !is_secret(flag) => fields.field(name, &texts),
                 _ => fields.field(name, &"(redacted)"),
@@ -169,60 +174,60 @@ impl fmt::Debug for RunArgs {
 }
 
 /// A field of [`RunArgs`].
-struct Field {
-    name: &'static str,
+struct FlagSpec {
+    field_name: &'static str,
     flag: &'static str,
-    heading: &'static str,
+    help_heading: &'static str,
     parser: fn() -> ValueParser,
 }
 
 /// The type of a [`RunArgs`] field, which holds the values of one flag.
-trait Given {
+trait FlagValue {
     fn parser() -> ValueParser;
-    fn of(matches: &ArgMatches, id: &str) -> Self;
-    fn texts(&self) -> Vec<String>;
+    fn from_matches(matches: &ArgMatches, id: &str) -> Self;
+    fn to_strings(&self) -> Vec<String>;
 }
 
-impl Given for Option<String> {
+impl FlagValue for Option<String> {
     fn parser() -> ValueParser {
         ValueParser::string()
     }
 
-    fn of(matches: &ArgMatches, id: &str) -> Self {
+    fn from_matches(matches: &ArgMatches, id: &str) -> Self {
         matches.get_one(id).cloned()
     }
 
-    fn texts(&self) -> Vec<String> {
+    fn to_strings(&self) -> Vec<String> {
         self.iter().cloned().collect()
     }
 }
 
-impl Given for Option<PathBuf> {
+impl FlagValue for Option<PathBuf> {
     fn parser() -> ValueParser {
         value_parser!(PathBuf)
     }
 
-    fn of(matches: &ArgMatches, id: &str) -> Self {
+    fn from_matches(matches: &ArgMatches, id: &str) -> Self {
         matches.get_one(id).cloned()
     }
 
     /// Replaces a path that is not UTF-8 with an invalid one, which is rejected later.
-    fn texts(&self) -> Vec<String> {
+    fn to_strings(&self) -> Vec<String> {
         let text = |path: &PathBuf| path.to_str().unwrap_or("\0").to_owned();
         self.iter().map(text).collect()
     }
 }
 
-impl Given for Vec<String> {
+impl FlagValue for Vec<String> {
     fn parser() -> ValueParser {
         ValueParser::string()
     }
 
-    fn of(matches: &ArgMatches, id: &str) -> Self {
+    fn from_matches(matches: &ArgMatches, id: &str) -> Self {
         matches.get_many(id).into_iter().flatten().cloned().collect()
     }
 
-    fn texts(&self) -> Vec<String> {
+    fn to_strings(&self) -> Vec<String> {
         self.clone()
     }
 }
@@ -235,8 +240,8 @@ impl Args for RunArgs {
     fn augment_args(command: Command) -> Command {
         let group = ArgGroup::new("RunArgs").multiple(true);
         command
-            .group(group.args(FIELDS.iter().map(|field| field.name)))
-            .args(FIELDS.iter().map(Field::arg))
+            .group(group.args(FIELDS.iter().map(|field| field.field_name)))
+            .args(FIELDS.iter().map(FlagSpec::to_clap_arg))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -244,12 +249,12 @@ impl Args for RunArgs {
     }
 }
 
-impl Field {
-    fn arg(&self) -> Arg {
+impl FlagSpec {
+    fn to_clap_arg(&self) -> Arg {
         let setting = arguments().iter().find(|it| it.flag == Some(self.flag));
         let arg = setting.map_or_else(|| non_setting_arg(self.flag), setting_arg);
-        let heading = Some(self.heading).filter(|heading| !heading.is_empty());
-        arg.id(self.name)
+        let heading = Some(self.help_heading).filter(|heading| !heading.is_empty());
+        arg.id(self.field_name)
             .value_parser((self.parser)())
             .help_heading(heading)
             .hide_short_help(!SHORT_HELP_FLAGS.contains(&self.flag))

@@ -19,7 +19,7 @@ impl Cli {
         let parsed = matches
             .and_then(|matches| Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
         parsed.map_err(|mut error| {
-            if let Some(tip) = tip(args, &error) {
+            if let Some(tip) = usage_error_tip(args, &error) {
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
             error
@@ -27,7 +27,7 @@ impl Cli {
     }
 }
 
-fn tip(args: &[OsString], error: &Error) -> Option<String> {
+fn usage_error_tip(args: &[OsString], error: &Error) -> Option<String> {
     let tip = match (error.kind(), args.get(1)?.to_str()?) {
         (ErrorKind::UnknownArgument, "run" | "check") => {
             return suggest_flag(&sanitize(&error.get(ContextKind::InvalidArg)?.to_string()));

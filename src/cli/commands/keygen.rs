@@ -23,12 +23,12 @@ pub fn run(args: &KeygenArgs) -> anyhow::Result<()> {
             writeln!(io::stdout().lock(), "{}", key.to_base64())?;
             Ok(())
         }
-        Some(KeygenCommand::ApiKey(args)) => api_key(args),
+        Some(KeygenCommand::ApiKey(args)) => print_api_key(args),
     }
 }
 
 /// Prints a new API key and, on the next line, its hash. With `--stdin`, prints only the hash of the given key.
-fn api_key(args: &ApiKeyArgs) -> anyhow::Result<()> {
+fn print_api_key(args: &ApiKeyArgs) -> anyhow::Result<()> {
     let hash = |key: &str| match &args.user {
         Some(user) => CredentialHash::of_password(user, key),
         None => CredentialHash::of_key(key.as_bytes()),

@@ -19,7 +19,7 @@ pub async fn run(args: &ModeArgs) -> anyhow::Result<()> {
     };
     let (response, nodes) = switch(args.node.address(), args.node.bearer_token()?.as_deref(), mode).await?;
     let noun = if nodes == 1 { "node" } else { "nodes" };
-    print(format_args!("{}\n", format_switch(&response, nodes, noun)))
+    print(format_args!("{}\n", format_mode_switch(&response, nodes, noun)))
 }
 
 fn format_mode(status: &StatusView) -> String {
@@ -35,7 +35,7 @@ fn format_mode(status: &StatusView) -> String {
     }
 }
 
-fn format_switch(response: &ModeView, nodes: usize, noun: &str) -> String {
+fn format_mode_switch(response: &ModeView, nodes: usize, noun: &str) -> String {
     let mode = response.mode;
     match &response.from {
         None => format!("mode {mode}, active on {nodes} {noun}"),
@@ -59,12 +59,12 @@ mod tests {
             from: Some("2026-01-05T12:00:05Z".to_owned()),
         };
         assert_eq!(
-            format_switch(&response, 4, "nodes"),
+            format_mode_switch(&response, 4, "nodes"),
             "mode bounded, acknowledged by 4 nodes; active for windows that start after 2026-01-05T12:00:05Z"
         );
         response.from = None;
         assert_eq!(
-            format_switch(&response, 1, "node"),
+            format_mode_switch(&response, 1, "node"),
             "mode bounded, active on 1 node"
         );
     }

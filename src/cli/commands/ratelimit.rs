@@ -41,7 +41,7 @@ pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
     placement.keeps_gossip = args.has_flag("--gossip");
     placement.keeps_cluster_id = args.has_flag("--cluster-id");
     placement.accepts_unencrypted = args.has_flag("--insecure-gossip") && config.cluster.insecure_gossip;
-    placement.peer_service.clone_from(&args.peer_service);
+    placement.peer_service.clone_from(&args.peer_dns_name);
     let service = Standalone::new(environment).context("failed to set up TLS")?;
     run_ratelimit(service, config, &placement).map(exit_code)
 }

@@ -35,30 +35,30 @@ fn format_roster(roster: &RosterView) -> String {
     }
     let mut out = String::new();
     for member in &roster.members {
-        out += &line(&label(member, &roster.members), &describe(member));
+        out += &format_labeled_line(&member_label(member, &roster.members), &describe_member(member));
     }
     if roster.shares.is_empty() {
         out.push_str("no rule uses bounded mode anymore; there are no shares\n");
     }
     for share in &roster.shares {
-        out += &line(&format!("window/{}", share.period), &describe_share(share));
+        out += &format_labeled_line(&format!("window/{}", share.period), &describe_share(share));
     }
     for replica in &roster.inherited {
-        out += &line(replica, "handed off its allowance to this node");
+        out += &format_labeled_line(replica, "handed off its allowance to this node");
     }
     for handoff in roster.wills.iter().filter(|handoff| !handoff.executed) {
         let text = format!("is handing off its allowance to {}", handoff.heir);
-        out += &line(&handoff.leaver, &text);
+        out += &format_labeled_line(&handoff.leaver, &text);
     }
     out
 }
 
-fn line(label: &str, text: &str) -> String {
+fn format_labeled_line(label: &str, text: &str) -> String {
     format!("{:<24} {}\n", sanitize(label), sanitize(text))
 }
 
 /// Returns the member's node ID, with its generation if several incarnations of the node are listed.
-fn label(member: &MemberView, members: &[MemberView]) -> String {
+fn member_label(member: &MemberView, members: &[MemberView]) -> String {
     let incarnations = members.iter().filter(|other| other.node_id == member.node_id);
     if incarnations.count() > 1 {
         format!("{}/{}", member.node_id, member.generation)
@@ -67,7 +67,7 @@ fn label(member: &MemberView, members: &[MemberView]) -> String {
     }
 }
 
-fn describe(member: &MemberView) -> String {
+fn describe_member(member: &MemberView) -> String {
     if let Some(until) = &member.departed_until {
         return format!("takes no share of windows after {until}");
     }

@@ -51,7 +51,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     }
     let args = args.clone();
     let load: ConfigLoader = Arc::new(move || args.reload(&had_settings).map(into_config));
-    Gateway::run_with_signals(config, &ConfigSource { load, file }, hangups).map(exit_code)
+    Gateway::run_with_signals(config, &ConfigSource { loader: load, file }, hangups).map(exit_code)
 }
 
 pub(crate) fn exit_code(ending: ShutdownOutcome) -> ExitCode {
@@ -66,10 +66,10 @@ fn into_config(loaded: LoadedConfig) -> Config {
     for warning in loaded.config.warnings(&loaded.layer) {
         weir_telemetry::log::warn!(%warning, "configuration may not work as intended");
     }
-    for finding in &loaded.findings {
+    for finding in &loaded.kong_conversion_warnings {
         weir_telemetry::log::warn!(%finding, "behavior differs from Kong");
     }
-    if let Some(summary) = &loaded.summary {
+    if let Some(summary) = &loaded.conversion_summary {
         let (same, different, closed) = (summary.same, summary.different, summary.closed_count());
         weir_telemetry::log::info!(
             same,

@@ -3,13 +3,13 @@
 use std::process::ExitCode;
 
 use http::Method;
-use weir_admin::status::{StatusInputs, status};
+use weir_admin::status::{StatusInputs, build_status_view};
 use weir_admin::views::{NodeState, NodeStatusView, PeersView, StatusView, Urgency};
 use weir_client::admin::AdminClient;
 use weir_core::text::sanitize;
 
 use crate::args::StatusArgs;
-use crate::terminal::{self, Rendered, table, table_text};
+use crate::terminal::{self, RenderedOutput, table_text, table_with_header};
 
 /// The exit code if a problem needs attention. It differs from the codes for a failed command and for invalid arguments.
 const EXIT_PROBLEMS: u8 = 3;
@@ -20,11 +20,11 @@ const EXIT_PROBLEMS: u8 = 3;
 /// The node rejects the request or does not respond.
 pub async fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     let mut node = args.node.client()?;
-    let urgency = terminal::show(args.watch, args.json, async || {
+    let urgency = terminal::print_or_watch(args.watch, args.json, async || {
         let status = fetch(&mut node).await?;
         let json = serde_json::to_string_pretty(&status)?;
         let text = render(&status);
-        Ok((Rendered { text, json }, status.urgency))
+        Ok((RenderedOutput { text, json }, status.urgency))
     });
     Ok(match urgency.await? {
         Urgency::None | Urgency::Note => ExitCode::SUCCESS,
@@ -38,7 +38,7 @@ pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<StatusView> 
         return Ok(status);
     }
     let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
-    Ok(status(&peers, &StatusInputs::default()))
+    Ok(build_status_view(&peers, &StatusInputs::default()))
 }
 
 fn render(status: &StatusView) -> String {
@@ -80,7 +80,7 @@ fn headline(status: &StatusView) -> String {
 }
 
 fn node_table(status: &StatusView) -> String {
-    let mut table = table([
+    let mut table = table_with_header([
         "NODE", "STATE", "MODE", "CONFIG", "CLOCK", "VERSION", "LISTEN", "ADMIN",
     ]);
     for (index, row) in status.nodes.iter().enumerate() {
@@ -131,7 +131,7 @@ mod tests {
 
     use super::*;
 
-    fn node(name: &str, ready: Option<bool>) -> NodeStatusView {
+    fn test_node_status(name: &str, ready: Option<bool>) -> NodeStatusView {
         NodeStatusView {
             node: NodeView {
                 node_id: name.to_owned(),
@@ -160,7 +160,10 @@ mod tests {
             findings: Vec::new(),
             mode: Some(SyncMode::Gossip),
             mode_configured: None,
-            nodes: vec![node("a", Some(true)), node("b\u{1b}[2J", None)],
+            nodes: vec![
+                test_node_status("a", Some(true)),
+                test_node_status("b\u{1b}[2J", None),
+            ],
         };
         let lines = |status: &StatusView| -> Vec<String> {
             let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -11,7 +11,7 @@ use weir_core::text::sanitize;
 use super::limits::units::RuleUnits;
 use crate::args::{UsageArgs, UsageFormat};
 use crate::output::{print, print_err, print_json};
-use crate::terminal::{table, table_text};
+use crate::terminal::{table_text, table_with_header};
 
 const CSV_HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
 /// The rows per page, about a megabyte.
@@ -72,7 +72,9 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
 async fn fetch(args: &UsageArgs) -> anyhow::Result<UsagePage> {
     let mut node = args.node.client()?;
     let mut fetch_page = async |cursor: Option<String>| {
-        let page: Option<UsagePage> = node.get_if_supported(&path(args, cursor.as_deref())).await?;
+        let page: Option<UsagePage> = node
+            .get_if_supported(&usage_api_path(args, cursor.as_deref()))
+            .await?;
         page.ok_or_else(|| unsupported("usage reports"))
     };
     let mut all = fetch_page(None).await?;
@@ -90,7 +92,7 @@ fn is_key_hash(text: &str) -> bool {
     text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-fn path(args: &UsageArgs, cursor: Option<&str>) -> String {
+fn usage_api_path(args: &UsageArgs, cursor: Option<&str>) -> String {
     let mut query = form_urlencoded::Serializer::new(String::new());
     query.extend_pairs([
         ("rule", &*args.rule),
@@ -112,7 +114,7 @@ fn json_lines(rows: &[UsageRow], is_first: bool, is_last: bool) -> serde_json::R
 }
 
 fn as_table(rows: &[UsageRow], units: &RuleUnits) -> String {
-    let mut table = table(["CLIENT", "TIER", "USED", "LIMIT", "PERIOD", "FROM"]);
+    let mut table = table_with_header(["CLIENT", "TIER", "USED", "LIMIT", "PERIOD", "FROM"]);
     for row in rows {
         let [used, limit] =
             [row.used, row.limit].map(|hits| units.format_number(&row.rule, &row.period, hits));

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use weir_config::ConfigErrors;
-use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, KongFile, PolicyMapping, convert_all, export};
+use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, KongFile, SyncPolicyMapping, convert_all, export};
 
-use super::text_file::{error, read_text_lenient};
+use super::text_file::{file_error, read_text_lenient};
 
 /// The maximum number of files in one directory. decK users typically have one per team.
 const FILES_MAX: usize = 200;
@@ -14,7 +14,7 @@ const FILES_MAX: usize = 200;
 ///
 /// # Errors
 /// A file cannot be read, or the files are invalid. All their errors are returned together.
-pub(crate) fn read_kong(paths: &[PathBuf], policies: PolicyMapping) -> Result<Conversion, ConfigErrors> {
+pub(crate) fn read_kong(paths: &[PathBuf], policies: SyncPolicyMapping) -> Result<Conversion, ConfigErrors> {
     convert_all(&read_sources(paths)?, policies, &env_variable)
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn list_config_files(path: &Path) -> Result<Vec<PathBuf>, ConfigError
     let name = path.display().to_string();
     let listed = std::fs::read_dir(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let listed =
-        listed.map_err(|source| error(&name, format!("failed to read the directory: {source}"), ""))?;
+        listed.map_err(|source| file_error(&name, format!("failed to read the directory: {source}"), ""))?;
     let is_configuration = |path: &PathBuf| {
         let extension = path.extension().and_then(|extension| extension.to_str());
         extension.is_some_and(|extension| ["yaml", "yml", "json"].contains(&extension)) && path.is_file()
@@ -61,13 +61,13 @@ pub(crate) fn list_config_files(path: &Path) -> Result<Vec<PathBuf>, ConfigError
     list_config_files.retain(is_configuration);
     list_config_files.sort_unstable();
     match list_config_files.len() {
-        0 => Err(error(
+        0 => Err(file_error(
             &name,
             "the directory contains no .yaml, .yml or .json files",
             "",
         )),
         1..=FILES_MAX => Ok(list_config_files),
-        more => Err(error(
+        more => Err(file_error(
             &name,
             format!("too many files ({more}): the maximum is {FILES_MAX}"),
             "merge them with `deck file merge`",

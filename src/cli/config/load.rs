@@ -7,11 +7,11 @@ use weir_config::{
     ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
     Origin, arguments,
 };
-use weir_kong::{PolicyMapping, Summary};
+use weir_kong::{ConversionSummary, SyncPolicyMapping};
 use weir_ratelimit_service::standalone::Environment;
 
 use super::kong::read_kong;
-use super::text_file::{error, file_origin, read_text};
+use super::text_file::{file_error, file_origin, read_text};
 use super::unknown_variables::UnknownVariables;
 use crate::args::ratelimit::{ADMIN_ADDRESS, UNSUPPORTED_FLAGS};
 use crate::args::{RatelimitArgs, RunArgs};
@@ -25,9 +25,9 @@ pub struct LoadedConfig {
     /// The settings before validation, each with its origin.
     pub layer: Layer,
     /// The settings of the Kong file that have no equivalent, and their replacements.
-    pub findings: Vec<ConfigError>,
+    pub kong_conversion_warnings: Vec<ConfigError>,
     /// The conversion summary of the Kong file's routes, if there is such a file.
-    pub summary: Option<Summary>,
+    pub conversion_summary: Option<ConversionSummary>,
 }
 
 impl RunArgs {
@@ -35,27 +35,27 @@ impl RunArgs {
     ///
     /// # Errors
     /// A file cannot be read, or settings are invalid. All errors are returned together.
-    pub fn load(&self) -> Result<LoadedConfig, ConfigErrors> {
+    pub fn load_config(&self) -> Result<LoadedConfig, ConfigErrors> {
         self.reload(&AtomicBool::new(false))
     }
 
     /// Like [`Self::load`], for a process that loads repeatedly. Once the `--config` file has had settings, which
     /// `had_settings` records, an empty file is an error: a failed write would otherwise remove all access rules.
     pub(crate) fn reload(&self, had_settings: &AtomicBool) -> Result<LoadedConfig, ConfigErrors> {
-        self.load_with(had_settings, |_| false)
+        self.load_config_filtered(had_settings, |_| false)
     }
 
     /// Like [`Self::load`], but unavailable secrets are warnings. The result must not serve requests.
     pub(crate) fn load_for_another_host(&self) -> Result<LoadedConfig, ConfigErrors> {
-        self.load_with(&AtomicBool::new(false), |_| true)
+        self.load_config_filtered(&AtomicBool::new(false), |_| true)
     }
 
-    fn load_with(
+    fn load_config_filtered(
         &self,
         had_settings: &AtomicBool,
         is_unused: fn(&str) -> bool,
     ) -> Result<LoadedConfig, ConfigErrors> {
-        let mut upper = self.checked_flag_layer();
+        let mut upper = self.checked_flag_settings_layer();
         let (mut findings, mut summary) = (Vec::new(), None);
         // Only these files can refer to secrets. Kong files have their own syntax.
         let mut own_files = Vec::new();
@@ -66,7 +66,7 @@ impl RunArgs {
                 had_settings.store(true, Relaxed);
             } else if had_settings.load(Relaxed) {
                 let remedy = "restore it, or restart Weir to run without its settings";
-                return Err(error(&name, "the file is empty", remedy));
+                return Err(file_error(&name, "the file is empty", remedy));
             } else {
                 let remedy = "add settings, or remove --config";
                 upper.warn(file_origin(&name), "the file is empty", remedy);
@@ -79,8 +79,8 @@ impl RunArgs {
         }
         if let Some(path) = &self.kong {
             let policies = match self.given("--sync-mode").as_slice() {
-                [] => PolicyMapping::Followed,
-                _ => PolicyMapping::Replaced,
+                [] => SyncPolicyMapping::Followed,
+                _ => SyncPolicyMapping::Replaced,
             };
             let conversion = read_kong(std::slice::from_ref(path), policies)?;
             upper = upper.over(conversion.layer);
@@ -97,14 +97,14 @@ impl RunArgs {
         Ok(LoadedConfig {
             config: Config::resolve(&upper, &host_info())?,
             layer: upper,
-            findings,
-            summary,
+            kong_conversion_warnings: findings,
+            conversion_summary: summary,
         })
     }
 
     /// Returns the settings from flags and environment variables. Misspelled variable names are recorded as errors.
-    pub(crate) fn checked_flag_layer(&self) -> Layer {
-        let mut layer = self.layer();
+    pub(crate) fn checked_flag_settings_layer(&self) -> Layer {
+        let mut layer = self.flag_settings_layer();
         self.add_secret_files(&mut layer);
         for (name, suggestion) in UnknownVariables::of_process().misspelt {
             let remedy = format!("did you mean `{suggestion}`?");
@@ -115,7 +115,7 @@ impl RunArgs {
     }
 
     /// Returns the settings from flags and their variables.
-    fn layer(&self) -> Layer {
+    fn flag_settings_layer(&self) -> Layer {
         let mut layer = Layer::default();
         let arguments = arguments().iter();
         // `--upstream` creates a whole section, which `add_rule_and_upstream` handles.
@@ -207,9 +207,9 @@ const DEFAULT_WORKERS_MAX: usize = 4;
 impl RatelimitArgs {
     /// Returns the configuration of a node without listeners and rules.
     pub(crate) fn load(&self, environment: &Environment) -> Result<Config, ConfigErrors> {
-        let mut layer = self.run.checked_flag_layer();
+        let mut layer = self.run_args.checked_flag_settings_layer();
         for flag in UNSUPPORTED_FLAGS {
-            if !self.run.given(&format!("--{flag}")).is_empty() {
+            if !self.run_args.given(&format!("--{flag}")).is_empty() {
                 let origin = Origin::Object(format!("--{flag}").into());
                 let remedy = "remove the flag and its variable";
                 layer.refuse(origin, "not supported by `weir ratelimit`", remedy);
@@ -245,7 +245,7 @@ mod tests {
     use super::*;
     use crate::args::{Cli, Command};
 
-    fn run_args(args: &[&str]) -> RunArgs {
+    fn parse_run_args(args: &[&str]) -> RunArgs {
         match Cli::try_parse_from(["weir", "run"].iter().chain(args))
             .unwrap()
             .command
@@ -255,7 +255,7 @@ mod tests {
         }
     }
 
-    fn file(text: &str) -> tempfile::NamedTempFile {
+    fn write_temp_file(text: &str) -> tempfile::NamedTempFile {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(text.as_bytes()).unwrap();
         file
@@ -297,8 +297,8 @@ mod tests {
         let args = "--listen 127.0.0.1:8000 --admin 127.0.0.1:8001 --gossip 127.0.0.1:7946 --node-id a \
                     --seed 127.0.0.1:7947,h:1 --dns p:1 --dns q:2 --upstream http://127.0.0.1:9000 --upstream http://h/b \
                     --limit 5/minute --limit 9/hour --limit-by header:X-Key --sync-mode local --debug-headers";
-        let config = run_args(&args.split_whitespace().collect::<Vec<_>>())
-            .load()
+        let config = parse_run_args(&args.split_whitespace().collect::<Vec<_>>())
+            .load_config()
             .unwrap()
             .config;
         assert_eq!(config.cluster.seeds, ["127.0.0.1:7947", "h:1"]);
@@ -318,7 +318,7 @@ mod tests {
 
     #[test]
     fn a_flag_beats_the_file_and_leaves_its_other_keys() {
-        let file = file(
+        let file = write_temp_file(
             "node_id: a\nlisten: [127.0.0.1:1, 127.0.0.1:2]\nsync: {tick: 1s, alpha: 0.5}\n\
              log: {json: true}\nupstreams: [{name: u, targets: ['http://h']}]",
         );
@@ -334,7 +334,7 @@ mod tests {
             "--node-id",
             "",
         ];
-        let config = run_args(&args).load().unwrap().config;
+        let config = parse_run_args(&args).load_config().unwrap().config;
         let address: std::net::SocketAddr = "127.0.0.1:3".parse().unwrap();
         assert_eq!(config.listen, [address.into()]);
         assert_eq!(config.sync.tick, std::time::Duration::from_secs(2));
@@ -344,7 +344,7 @@ mod tests {
 
     #[test]
     fn flags_that_a_file_contradicts_are_named_with_all_other_errors() {
-        let file = file(
+        let file = write_temp_file(
             "node_id: a\nupstreams: [{name: u, targets: ['http://h']}]\nrules: [{name: r, windows: 5/day}]\nx: y\n",
         );
         let path = file.path().to_str().unwrap();
@@ -358,7 +358,7 @@ mod tests {
             "--tick",
             "soon",
         ];
-        let error = run_args(&args).load().unwrap_err().to_string();
+        let error = parse_run_args(&args).load_config().unwrap_err().to_string();
         let expected = [
             format!("{path}:4:1: x: unknown key `x`"),
             format!(
@@ -372,7 +372,8 @@ mod tests {
         for (line, start) in lines.iter().zip(&expected) {
             assert!(line.starts_with(start), "{error}");
         }
-        let alone = run_args(&["--limit-by", "ip", "--node-id", "a", "--upstream", "http://h"]).load();
+        let alone =
+            parse_run_args(&["--limit-by", "ip", "--node-id", "a", "--upstream", "http://h"]).load_config();
         assert_eq!(
             alone.unwrap_err().to_string(),
             "--limit-by (or WEIR_LIMIT_BY): requires --limit; \
@@ -382,10 +383,13 @@ mod tests {
 
     #[test]
     fn what_kongs_file_says_no_flag_says_too() {
-        let kong =
-            file("_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r}]}]\n");
+        let kong = write_temp_file(
+            "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r}]}]\n",
+        );
         let path = kong.path().to_str().unwrap();
-        let load = |more: &[&str]| run_args(&[&["--kong", path, "--node-id", "a"], more].concat()).load();
+        let load = |more: &[&str]| {
+            parse_run_args(&[&["--kong", path, "--node-id", "a"], more].concat()).load_config()
+        };
         assert!(load(&["--sync-mode", "gossip"]).is_ok());
         for (flag, value) in [
             ("--limit", "5/minute"),
@@ -402,7 +406,7 @@ mod tests {
 
     #[test]
     fn a_default_is_placed_at_its_own_flag_and_not_at_another_of_its_section() {
-        let layer = run_args(&["--admin-token", "hush", "--seed", "h:1"]).layer();
+        let layer = parse_run_args(&["--admin-token", "hush", "--seed", "h:1"]).flag_settings_layer();
         for (key, flag) in [
             ("admin.listen", "--admin (or WEIR_ADMIN)"),
             ("cluster.gossip", "--gossip (or WEIR_GOSSIP)"),
@@ -414,7 +418,7 @@ mod tests {
 
     #[test]
     fn a_dump_of_the_arguments_has_no_token() {
-        let run = run_args(&[
+        let run = parse_run_args(&[
             "--admin-token",
             "hush",
             "--ratelimit-token",
@@ -432,7 +436,9 @@ mod tests {
 
     #[test]
     fn a_file_that_cannot_be_read_says_why() {
-        let missing = run_args(&["--config", "/nonexistent/w.yaml"]).load().unwrap_err();
+        let missing = parse_run_args(&["--config", "/nonexistent/w.yaml"])
+            .load_config()
+            .unwrap_err();
         assert!(
             missing
                 .to_string()
@@ -441,8 +447,8 @@ mod tests {
         );
         let mut binary = tempfile::NamedTempFile::new().unwrap();
         binary.write_all(b"node_id: \xff").unwrap();
-        let error = run_args(&["--config", binary.path().to_str().unwrap()])
-            .load()
+        let error = parse_run_args(&["--config", binary.path().to_str().unwrap()])
+            .load_config()
             .unwrap_err();
         assert!(
             error.to_string().contains("the file is not valid UTF-8"),

@@ -8,7 +8,7 @@ use crate::args::RunArgs;
 use crate::environment::SECRET_SOURCES;
 
 /// Returns each secret setting with the name of its `_FILE` variable, following the convention of Docker images.
-pub(crate) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {
+pub(crate) fn secret_file_variables() -> impl Iterator<Item = (&'static Argument, String)> {
     let secrets = arguments().iter().filter(|argument| argument.is_secret);
     secrets.map(|argument| (argument, format!("{}_FILE", argument.variable)))
 }
@@ -16,7 +16,7 @@ pub(crate) fn file_variables() -> impl Iterator<Item = (&'static Argument, Strin
 impl RunArgs {
     /// Adds the secrets that `_FILE` variables name, and reports secrets that are set but empty.
     pub(crate) fn add_secret_files(&self, layer: &mut Layer) {
-        for (argument, file_variable) in file_variables() {
+        for (argument, file_variable) in secret_file_variables() {
             let value = match argument.flag {
                 Some(flag) => self.given_or_empty(flag).pop(),
                 None => std::env::var(&argument.variable).ok(),

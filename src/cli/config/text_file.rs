@@ -15,7 +15,7 @@ pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), Conf
     let name = path.display().to_string();
     let bytes = read(&name, File::open(path), bytes_max)?;
     let problem = "the file is not valid UTF-8 or UTF-16 text";
-    let text = decode(&bytes).ok_or_else(|| error(&name, problem, "save it as UTF-8"))?;
+    let text = decode_text(&bytes).ok_or_else(|| file_error(&name, problem, "save it as UTF-8"))?;
     Ok((name, text))
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn read_file_or_stdin(path: &Path, bytes_max: usize) -> Result<(Strin
 }
 
 fn decode_lenient(bytes: &[u8]) -> String {
-    decode(bytes).unwrap_or_else(|| WINDOWS_1252.decode_without_bom_handling(bytes).0.into_owned())
+    decode_text(bytes).unwrap_or_else(|| WINDOWS_1252.decode_without_bom_handling(bytes).0.into_owned())
 }
 
 /// Reads a file of at most `bytes_max` bytes. The size is checked before decoding, which can shorten the text.
@@ -46,16 +46,16 @@ fn read(name: &str, source: io::Result<impl io::Read>, bytes_max: usize) -> Resu
     match source.and_then(|source| source.take(bytes_max as u64 + 1).read_to_end(&mut bytes)) {
         Ok(length) if length > bytes_max => {
             let problem = format!("the file is larger than {bytes_max} bytes");
-            Err(error(name, problem, "shorten or split it"))
+            Err(file_error(name, problem, "shorten or split it"))
         }
         Ok(_) => Ok(bytes),
-        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Err(error(name, "file not found", "")),
-        Err(cause) => Err(error(name, format!("failed to read the file: {cause}"), "")),
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Err(file_error(name, "file not found", "")),
+        Err(cause) => Err(file_error(name, format!("failed to read the file: {cause}"), "")),
     }
 }
 
 /// Decodes `bytes` according to their byte order mark. Without one, a zero in the first two bytes indicates UTF-16.
-fn decode(bytes: &[u8]) -> Option<String> {
+fn decode_text(bytes: &[u8]) -> Option<String> {
     let (encoding, bom_bytes): (&'static Encoding, usize) = Encoding::for_bom(bytes).unwrap_or(match bytes {
         [0, first, ..] if *first != 0 => (UTF_16BE, 0),
         [first, 0, ..] if *first != 0 => (UTF_16LE, 0),
@@ -73,7 +73,7 @@ pub(crate) fn file_origin(name: &str) -> Origin {
     }
 }
 
-pub(crate) fn error(name: &str, problem: impl Into<String>, remedy: &str) -> ConfigErrors {
+pub(crate) fn file_error(name: &str, problem: impl Into<String>, remedy: &str) -> ConfigErrors {
     ConfigErrors::from(ConfigError {
         origin: file_origin(name),
         key: String::new(),

@@ -37,7 +37,7 @@ impl UnknownVariables {
             let Some(suffix) = name.strip_prefix(PREFIX) else {
                 continue;
             };
-            if known.contains(suffix) || is_service_link(suffix, &value.to_string_lossy()) {
+            if known.contains(suffix) || is_kubernetes_service_link(suffix, &value.to_string_lossy()) {
                 continue;
             }
             // Compare without the prefix, which would make all names look similar.
@@ -65,14 +65,14 @@ fn known_names() -> BTreeSet<String> {
     }
     let mut names = BTreeSet::from_iter(arguments().iter().map(|it| it.variable.clone()));
     add(&Cli::command(), &mut names);
-    names.extend(super::secrets::file_variables().map(|(_, name)| name));
+    names.extend(super::secrets::secret_file_variables().map(|(_, name)| name));
     let words = names.iter().filter_map(|name| name.strip_prefix(PREFIX));
     words.map(str::to_owned).collect()
 }
 
 /// Returns whether Kubernetes injected the variable for a Service called `weir` or `weir-*`, such as `WEIR_SERVICE_HOST`,
 /// `WEIR_PORT=tcp://10.0.0.1:80` or `WEIR_ADMIN_PORT_8001_TCP_ADDR`. The name is passed without the `WEIR_` prefix.
-fn is_service_link(suffix: &str, value: &str) -> bool {
+fn is_kubernetes_service_link(suffix: &str, value: &str) -> bool {
     let parts: Vec<&str> = suffix.split('_').collect();
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let is_protocol = |part: &str| matches!(part, "TCP" | "UDP" | "SCTP");
@@ -94,14 +94,14 @@ fn is_service_link(suffix: &str, value: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn unknown_in(variables: &[(&str, &str)]) -> UnknownVariables {
+    fn find_unknown_variables(variables: &[(&str, &str)]) -> UnknownVariables {
         let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));
         UnknownVariables::from_vars(variables)
     }
 
     #[test]
     fn a_misspelt_variable_is_told_from_one_of_somebody_else() {
-        let unknown = unknown_in(&[
+        let unknown = find_unknown_variables(&[
             ("WEIR_LISTEN", "127.0.0.1:1"),
             ("WEIR_GOSSIP_KEY", "k"),
             ("WEIR_LISTENS", "127.0.0.1:1"),
@@ -135,9 +135,9 @@ mod tests {
             ("WEIR_ADMIN_PORT", "tcp://10.0.0.2:8001"),
             ("WEIR_ADMIN_PORT_8001_TCP_ADDR", "10.0.0.2"),
         ];
-        assert_eq!(unknown_in(&links), UnknownVariables::default());
+        assert_eq!(find_unknown_variables(&links), UnknownVariables::default());
         // Of a person.
-        let port = unknown_in(&[("WEIR_PORT", "8000"), ("WEIR_SERVICE_PORTS", "1")]);
+        let port = find_unknown_variables(&[("WEIR_PORT", "8000"), ("WEIR_SERVICE_PORTS", "1")]);
         assert_eq!(port.strange, ["WEIR_PORT", "WEIR_SERVICE_PORTS"]);
     }
 }

@@ -10,7 +10,7 @@ use weir_config::ClusterConfig;
 use weir_telemetry::log::{info, warn};
 
 use super::keyring::Keyring;
-use super::seal::Envelope;
+use super::seal::DatagramCipher;
 use crate::ClusterError;
 
 /// The interval for reading the key file. Comparing contents detects a swapped symlink of a mounted secret, and does not depend
@@ -62,17 +62,17 @@ pub(crate) async fn watch_file(
     path: PathBuf,
     cluster_id: String,
     mut keyring: Keyring,
-    envelope: Arc<ArcSwap<Envelope>>,
+    envelope: Arc<ArcSwap<DatagramCipher>>,
 ) {
     let mut last_error = None;
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     loop {
         interval.tick().await;
-        match reread(&path).await {
+        match reload_keyring(&path).await {
             Ok(new) => {
                 last_error = None;
                 if new != keyring {
-                    let next = Envelope::sealed(&new, &cluster_id);
+                    let next = DatagramCipher::sealed(&new, &cluster_id);
                     info!(
                         keys = new.keys().len(),
                         sealing = next.key_id(),
@@ -92,7 +92,7 @@ pub(crate) async fn watch_file(
     }
 }
 
-async fn reread(path: &Path) -> Result<Keyring, String> {
+async fn reload_keyring(path: &Path) -> Result<Keyring, String> {
     let path = path.to_owned();
     let text = async { tokio::task::spawn_blocking(move || read(&path)).await? };
     let text = text.await.map_err(|error| error.to_string())?;

@@ -159,44 +159,51 @@ mod tests {
 
     use super::*;
 
-    fn key(seed: u64) -> String {
+    fn encoded_test_key(seed: u64) -> String {
         GossipKey::generate(&mut StdRng::seed_from_u64(seed)).to_base64()
     }
 
     #[test]
     fn the_first_key_seals_and_comments_and_blank_lines_are_skipped() {
-        let text = format!("# rotated in June\n\n  {}  # new\r\n{}\n", key(1), key(2));
+        let text = format!(
+            "# rotated in June\n\n  {}  # new\r\n{}\n",
+            encoded_test_key(1),
+            encoded_test_key(2)
+        );
         let ring = Keyring::parse(&text).unwrap();
         let read: Vec<_> = ring.keys().iter().map(GossipKey::to_base64).collect();
-        assert_eq!(read, [key(1), key(2)]);
+        assert_eq!(read, [encoded_test_key(1), encoded_test_key(2)]);
     }
 
     #[test]
     fn each_fault_names_its_line_and_never_the_key() {
         let short = STANDARD.encode([7; 31]);
-        let nine: String = (0..9).map(|seed| key(seed) + "\n").collect();
+        let nine: String = (0..9).map(|seed| encoded_test_key(seed) + "\n").collect();
         for (text, fault) in [
             ("# nothing\n".to_owned(), KeyringError::Empty),
             (
-                format!("{}\nnot base64!", key(1)),
+                format!("{}\nnot base64!", encoded_test_key(1)),
                 KeyringError::NotBase64 { line: 2 },
             ),
             (format!("\n{short}"), KeyringError::Length { line: 2, length: 31 }),
             (
-                format!("{0}\n\n{0}", key(1)),
+                format!("{0}\n\n{0}", encoded_test_key(1)),
                 KeyringError::Duplicate { line: 3, first: 1 },
             ),
             (nine, KeyringError::TooMany { line: 9 }),
         ] {
             assert_eq!(Keyring::parse(&text), Err(fault));
         }
-        let debug = format!("{:?}", Keyring::parse(&key(1)).unwrap());
-        assert!(!debug.contains(&key(1)) && debug.contains('…'), "{debug}");
+        let debug = format!("{:?}", Keyring::parse(&encoded_test_key(1)).unwrap());
+        assert!(
+            !debug.contains(&encoded_test_key(1)) && debug.contains('…'),
+            "{debug}"
+        );
     }
 
     #[test]
     fn eight_keys_are_the_most() {
-        let eight: String = (0..8).map(|seed| key(seed) + "\n").collect();
+        let eight: String = (0..8).map(|seed| encoded_test_key(seed) + "\n").collect();
         assert_eq!(Keyring::parse(&eight).unwrap().keys().len(), Keyring::KEYS_MAX);
     }
 }

@@ -17,7 +17,7 @@ use rand::CryptoRng;
 /// Length of the nonce of XChaCha20-Poly1305 in bytes.
 pub(crate) const NONCE_BYTES: usize = 24;
 
-const INCARNATION_BYTES: usize = 12;
+const INCARNATION_ID_BYTES: usize = 12;
 const SEQUENCE_BYTES: usize = 6;
 /// The suffix that marks a nonce with a sequence number. The last byte is the version of the layout.
 const SEQUENCE_MARKER: [u8; 6] = *b"weir#\x01";
@@ -25,11 +25,11 @@ const SEQUENCE_MARKER: [u8; 6] = *b"weir#\x01";
 /// Identifies one run of a process in its datagrams. It has 96 random bits, because two runs with the same ID would reuse
 /// nonces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct IncarnationId([u8; INCARNATION_BYTES]);
+pub(crate) struct IncarnationId([u8; INCARNATION_ID_BYTES]);
 
 impl IncarnationId {
     pub(crate) fn random(rng: &mut impl CryptoRng) -> Self {
-        let mut bytes = [0; INCARNATION_BYTES];
+        let mut bytes = [0; INCARNATION_ID_BYTES];
         rng.fill_bytes(&mut bytes);
         Self(bytes)
     }
@@ -47,9 +47,9 @@ impl DatagramId {
     pub(crate) fn to_nonce(self) -> [u8; NONCE_BYTES] {
         let [_, _, sequence @ ..] = self.sequence.to_be_bytes();
         let mut nonce = [0; NONCE_BYTES];
-        nonce[..INCARNATION_BYTES].copy_from_slice(&self.incarnation.0);
-        nonce[INCARNATION_BYTES..][..SEQUENCE_BYTES].copy_from_slice(&sequence);
-        nonce[INCARNATION_BYTES + SEQUENCE_BYTES..].copy_from_slice(&SEQUENCE_MARKER);
+        nonce[..INCARNATION_ID_BYTES].copy_from_slice(&self.incarnation.0);
+        nonce[INCARNATION_ID_BYTES..][..SEQUENCE_BYTES].copy_from_slice(&sequence);
+        nonce[INCARNATION_ID_BYTES + SEQUENCE_BYTES..].copy_from_slice(&SEQUENCE_MARKER);
         nonce
     }
 

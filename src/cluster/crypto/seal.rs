@@ -42,7 +42,7 @@ const AEAD_HEADER_BYTES: usize = 1 + KEY_ID_BYTES + NONCE_BYTES;
 const PLAIN_HEADER_BYTES: usize = 1 + CLUSTER_TAG_BYTES;
 
 /// Encrypts and decrypts the datagrams of one cluster.
-pub struct Envelope(Protection);
+pub struct DatagramCipher(Protection);
 
 enum Protection {
     Plain { cluster: [u8; CLUSTER_TAG_BYTES] },
@@ -56,7 +56,7 @@ struct AeadKey {
     associated_data: Box<[u8]>,
 }
 
-impl Envelope {
+impl DatagramCipher {
     /// The maximum number of bytes that an envelope adds to a plaintext. Unencrypted envelopes add less, but the difference is
     /// left unused, so that a cluster sends the same datagrams with and without keys.
     pub const OVERHEAD_BYTES: usize = AEAD_HEADER_BYTES + TAG_BYTES;
@@ -71,7 +71,7 @@ impl Envelope {
     /// Creates an unencrypted envelope for the cluster `cluster_id`. Anyone can read and forge its datagrams.
     #[must_use]
     pub fn open_to_all(cluster_id: &str) -> Self {
-        let cluster = leading_bytes(&hash(b"weir open gossip v0", &[], cluster_id));
+        let cluster = leading_bytes(&labeled_sha256(b"weir open gossip v0", &[], cluster_id));
         Self(Protection::Plain { cluster })
     }
 
@@ -106,15 +106,15 @@ impl Envelope {
         if self.is_sealed() {
             rng.fill_bytes(&mut nonce);
         }
-        self.encrypt_with(&nonce, parts, out);
+        self.encrypt_with_nonce(&nonce, parts, out);
     }
 
-    /// Like [`Envelope::seal`], with a sequence number that must be unique. An unencrypted envelope omits it.
+    /// Like [`DatagramCipher::seal`], with a sequence number that must be unique. An unencrypted envelope omits it.
     pub(crate) fn encrypt_sequenced(&self, stamp: DatagramId, parts: &[&[u8]], out: &mut Vec<u8>) {
-        self.encrypt_with(&stamp.to_nonce(), parts, out);
+        self.encrypt_with_nonce(&stamp.to_nonce(), parts, out);
     }
 
-    fn encrypt_with(&self, nonce: &[u8; NONCE_BYTES], parts: &[&[u8]], out: &mut Vec<u8>) {
+    fn encrypt_with_nonce(&self, nonce: &[u8; NONCE_BYTES], parts: &[&[u8]], out: &mut Vec<u8>) {
         out.clear();
         match &self.0 {
             Protection::Plain { cluster } => {
@@ -129,10 +129,10 @@ impl Envelope {
         }
     }
 
-    /// Like [`Envelope::open`], and also returns the datagram's incarnation and sequence number, if it has them.
+    /// Like [`DatagramCipher::open`], and also returns the datagram's incarnation and sequence number, if it has them.
     ///
     /// # Errors
-    /// As for [`Envelope::open`].
+    /// As for [`DatagramCipher::open`].
     pub(crate) fn decrypt_sequenced<'a>(
         &self,
         datagram: &'a mut [u8],
@@ -178,11 +178,12 @@ impl Envelope {
 
 impl AeadKey {
     fn derive(key: &GossipKey, cluster_id: &str) -> Self {
-        let id: [u8; KEY_ID_BYTES] = leading_bytes(&hash(b"weir gossip key id v1", key.as_bytes(), ""));
+        let id: [u8; KEY_ID_BYTES] =
+            leading_bytes(&labeled_sha256(b"weir gossip key id v1", key.as_bytes(), ""));
         let associated_data = [&[VERSION_ENCRYPTED][..], &id[..], cluster_id.as_bytes()].concat();
         Self {
             id,
-            key: hash(b"weir gossip aead v1", key.as_bytes(), cluster_id).into(),
+            key: labeled_sha256(b"weir gossip aead v1", key.as_bytes(), cluster_id).into(),
             associated_data: associated_data.into(),
         }
     }
@@ -225,7 +226,7 @@ impl AeadKey {
 
 /// Returns the SHA-256 of a label, a key and a cluster id. Each is prefixed with its length, so that the encoding is
 /// unambiguous.
-fn hash(label: &[u8], key: &[u8], cluster_id: &str) -> [u8; 32] {
+fn labeled_sha256(label: &[u8], key: &[u8], cluster_id: &str) -> [u8; 32] {
     let mut hash = Sha256::new();
     for part in [label, key, cluster_id.as_bytes()] {
         hash.update((part.len() as u64).to_be_bytes());

@@ -15,7 +15,7 @@ use super::scheduler::DnsQuery;
 /// The timeout for resolving the names of peers. After it, the default route determines the address.
 const DNS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Documentation addresses that no host has (RFC 5737, RFC 3849), so they are routed by the default route.
-const PROBE_ADDRESSES: [IpAddr; 2] = [
+const ROUTE_PROBE_ADDRESSES: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
@@ -31,7 +31,7 @@ pub async fn advertise_address(config: &Config) -> Option<SocketAddr> {
     let peers = timeout(DNS_TIMEOUT, peer_addresses(config))
         .await
         .unwrap_or_default();
-    let probes = PROBE_ADDRESSES.map(|ip| SocketAddr::new(ip, gossip.port()));
+    let probes = ROUTE_PROBE_ADDRESSES.map(|ip| SocketAddr::new(ip, gossip.port()));
     let mut sources = peers.into_iter().chain(probes).filter_map(source_ip_for);
     let ip = sources.find(is_usable)?;
     info!(%ip, "advertising the address of the interface that routes to the peers");
@@ -61,7 +61,7 @@ async fn peer_addresses(config: &Config) -> Vec<SocketAddr> {
     let mut lookups = JoinSet::new();
     for (index, name) in all().enumerate() {
         lookups.spawn(resolver.look_up(DnsQuery {
-            index,
+            source_index: index,
             name: name.clone(),
             is_service: false,
             last_addresses: Vec::new(),

@@ -62,8 +62,8 @@ impl PeerResolver {
         &mut self,
         query: DnsQuery,
     ) -> impl Future<Output = (usize, Result<ResolvedPeers, ResolveError>)> + Send + use<> {
-        let (index, limit) = (query.index, query.timeout);
-        let resolver = self.servers.resolver_with(query.cache_bypass);
+        let (index, limit) = (query.source_index, query.timeout);
+        let resolver = self.servers.resolver_with_flags(query.cache_bypass);
         let targets = Arc::clone(self.srv_targets.entry(index).or_default());
         async move {
             let mut targets = targets.lock().await;
@@ -71,7 +71,7 @@ impl PeerResolver {
             let result = timeout(limit, result).await;
             let timed_out = || {
                 let message = format!("DNS query timed out after {limit:?}");
-                Err(ResolveError::Failed(message))
+                Err(ResolveError::QueryFailed(message))
             };
             (index, result.unwrap_or_else(|_| timed_out()))
         }
@@ -167,7 +167,7 @@ mod tests {
 
     /// Serves `s.test`, whose SRV targets are `a.test` and `b.test` at port 1. The address of each name ends with its letter.
     /// The queries in `failing` get SERVFAIL: a letter stands for the addresses of a name, and `S` for the SRV records.
-    async fn serve(socket: UdpSocket, failing: watch::Receiver<&'static str>) {
+    async fn serve_test_dns(socket: UdpSocket, failing: watch::Receiver<&'static str>) {
         let mut query = [0; 512];
         while let Ok((_, client)) = socket.recv_from(&mut query).await {
             let (letter, kind) = (query[13], query[21]);
@@ -208,7 +208,7 @@ mod tests {
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let mut names = PeerResolver::new(&[socket.local_addr().unwrap()]);
         let (failing, receiver) = watch::channel("");
-        tokio::spawn(serve(socket, receiver));
+        tokio::spawn(serve_test_dns(socket, receiver));
         // The letters and ports of the peers, and whether the answer is complete. While `s` fails, no race decides.
         for (fails, expected) in [
             ("Ss", None),
@@ -221,7 +221,7 @@ mod tests {
         ] {
             failing.send_replace(fails);
             let query = DnsQuery {
-                index: 0,
+                source_index: 0,
                 name: "s.test:2".to_owned(),
                 is_service: true,
                 last_addresses: Vec::new(),

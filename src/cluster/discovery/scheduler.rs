@@ -11,10 +11,10 @@ use super::dns::ResolvedPeers;
 use super::status::{DiscoveryStatus, DnsNameStatus};
 
 /// The initial and the maximum delay between lookups while no peer is known.
-const LOOKUP_BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
+const LOOKUP_BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 /// The minimum and the maximum delay between lookups once a peer is known. These lookups merge clusters that started
 /// separately.
-const REFRESH_INTERVAL: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
+const REFRESH_INTERVAL_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
 /// The maximum delay between lookups is this value times the number of nodes. The cluster's total query rate is then
 /// independent of its size, and some node sees a change within 10 s, which is enough.
 const REFRESH_DELAY_PER_NODE: Duration = Duration::from_millis(2_500);
@@ -22,9 +22,9 @@ const REFRESH_DELAY_PER_NODE: Duration = Duration::from_millis(2_500);
 const SELF_ONLY_ANSWERS_MIN: u32 = 2;
 /// The normal and the long timeout of a lookup, across all search domains. The last domain is queried outside the cluster,
 /// which is slow without egress, and the name may appear meanwhile. The occasional long timeout allows for slow servers.
-const LOOKUP_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+const SHORT_AND_LONG_LOOKUP_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 /// Every n-th lookup of a name uses the long timeout.
-const LONG_TIMEOUT_EVERY: u32 = 4;
+const LOOKUPS_PER_LONG_TIMEOUT: u32 = 4;
 /// The maximum number of addresses stored per name. A headless Service lists every pod.
 pub(super) const ADDRESSES_MAX: usize = 1024;
 
@@ -32,7 +32,7 @@ pub(super) const ADDRESSES_MAX: usize = 1024;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DnsQuery {
     /// The index of the seed or name in the scheduler.
-    pub(crate) index: usize,
+    pub(crate) source_index: usize,
     /// `HOST:PORT`, as configured.
     pub(crate) name: String,
     /// Whether the name stands for many nodes, and may have SRV records.
@@ -58,7 +58,7 @@ struct PeerSource {
     addresses: Vec<SocketAddr>,
     error: Option<ResolveError>,
     /// The number of consecutive answers that listed only this node.
-    self_only_answers: u32,
+    self_only_answer_count: u32,
     /// The time of the next lookup; `None` while one is in flight.
     next_lookup: Option<Duration>,
     /// The number of lookups since this node gained its first peer or lost its last one.
@@ -84,20 +84,20 @@ const QUERY_VARIANTS: [(u32, CacheBypassFlags, bool); 2 * CacheBypassFlags::ALL.
 };
 /// The number of lookups after which the variants repeat. They take half a minute, by which time the first cached answer has
 /// expired.
-const VARIANT_CYCLE_LOOKUPS: u32 = 20;
+const LOOKUPS_PER_VARIANT_CYCLE: u32 = 20;
 
 /// Schedules peer discovery for as long as the node runs.
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
     sources: Vec<PeerSource>,
     /// The number of configured sources. The dynamic seeds follow them as one source.
-    configured_sources: usize,
+    configured_source_count: usize,
     local_addresses: BTreeSet<SocketAddr>,
     live_peers: BTreeSet<SocketAddr>,
     alone_since: Option<Duration>,
-    pending_queries: VecDeque<usize>,
-    pending_contacts: BTreeSet<SocketAddr>,
-    lookup_outcomes: [u64; 3],
+    sources_to_query: VecDeque<usize>,
+    addresses_to_contact: BTreeSet<SocketAddr>,
+    lookup_counts_by_outcome: [u64; 3],
 }
 
 impl Scheduler {
@@ -120,7 +120,7 @@ impl Scheduler {
         let services = services.iter().map(|name| source(name, true));
         Self {
             sources: seeds.chain(services).collect(),
-            configured_sources: configured,
+            configured_source_count: configured,
             local_addresses: BTreeSet::from([canonical_address(own)]),
             alone_since: Some(Duration::ZERO),
             ..Self::default()
@@ -131,7 +131,8 @@ impl Scheduler {
     pub(super) fn handle_live_peers(&mut self, live: impl IntoIterator<Item = SocketAddr>, now: Duration) {
         let had_peers = !self.live_peers.is_empty();
         self.live_peers = live.into_iter().map(canonical_address).collect();
-        self.pending_contacts.retain(|it| !self.live_peers.contains(it));
+        self.addresses_to_contact
+            .retain(|it| !self.live_peers.contains(it));
         let has_peers = !self.live_peers.is_empty();
         if had_peers == has_peers {
             return;
@@ -139,7 +140,7 @@ impl Scheduler {
         self.alone_since = (!has_peers).then_some(now);
         for source in &mut self.sources {
             source.lookup_count = 0;
-            source.self_only_answers = 0;
+            source.self_only_answer_count = 0;
             if !has_peers && source.next_lookup.is_some() {
                 source.next_lookup = Some(now);
             }
@@ -148,7 +149,7 @@ impl Scheduler {
 
     /// Replaces the dynamic seeds, and contacts the unknown ones immediately.
     pub(super) fn handle_dynamic_seeds(&mut self, seeds: &[SocketAddr], now: Duration) {
-        self.sources.truncate(self.configured_sources);
+        self.sources.truncate(self.configured_source_count);
         let addresses = seeds.iter().copied().map(canonical_address);
         self.sources.push(PeerSource {
             is_literal_address: true,
@@ -177,13 +178,13 @@ impl Scheduler {
                 self.schedule_lookup(index, now, rng);
             } else {
                 source.next_lookup = None;
-                self.pending_queries.push_back(index);
+                self.sources_to_query.push_back(index);
             }
         }
     }
 
     /// Handles the lookup result for the source at `index`.
-    pub(super) fn handle_answer(
+    pub(super) fn handle_dns_answer(
         &mut self,
         index: usize,
         answer: Result<ResolvedPeers, ResolveError>,
@@ -202,24 +203,24 @@ impl Scheduler {
                 addresses.truncate(ADDRESSES_MAX);
                 let is_alone =
                     failed.is_none() && addresses.iter().all(|it| self.local_addresses.contains(it));
-                let answers = source.self_only_answers.saturating_add(1);
-                source.self_only_answers = if is_alone { answers } else { 0 };
+                let answers = source.self_only_answer_count.saturating_add(1);
+                source.self_only_answer_count = if is_alone { answers } else { 0 };
                 source.addresses = addresses;
-                source.error = failed.map(ResolveError::Failed);
+                source.error = failed.map(ResolveError::QueryFailed);
                 if source.error.is_some() { 2 } else { 0 }
             }
             Ok(_) | Err(ResolveError::NoRecords) => {
-                source.self_only_answers = 0;
+                source.self_only_answer_count = 0;
                 source.error = Some(ResolveError::NoRecords);
                 1
             }
             Err(error) => {
-                source.self_only_answers = 0;
+                source.self_only_answer_count = 0;
                 source.error = Some(error);
                 2
             }
         };
-        if let Some(count) = self.lookup_outcomes.get_mut(outcome) {
+        if let Some(count) = self.lookup_counts_by_outcome.get_mut(outcome) {
             *count += 1;
         }
         self.queue_contacts(index);
@@ -231,21 +232,21 @@ impl Scheduler {
         self.sources.iter().filter_map(|source| source.next_lookup).min()
     }
 
-    /// Returns the next name to resolve. Pass each result to [`Scheduler::handle_answer`] exactly once.
+    /// Returns the next name to resolve. Pass each result to [`Scheduler::handle_dns_answer`] exactly once.
     pub(super) fn poll_query(&mut self) -> Option<DnsQuery> {
-        let index = self.pending_queries.pop_front()?;
+        let index = self.sources_to_query.pop_front()?;
         let source = self.sources.get(index)?;
         let (cache_bypass, always_query_srv) = if self.live_peers.is_empty() {
             source.query_variant()
         } else {
             (CacheBypassFlags::default(), true)
         };
-        let (short, long) = LOOKUP_TIMEOUT;
-        let is_long = source.lookup_count % LONG_TIMEOUT_EVERY == LONG_TIMEOUT_EVERY - 1;
+        let (short, long) = SHORT_AND_LONG_LOOKUP_TIMEOUTS;
+        let is_long = source.lookup_count % LOOKUPS_PER_LONG_TIMEOUT == LOOKUPS_PER_LONG_TIMEOUT - 1;
         Some(DnsQuery {
             cache_bypass,
             always_query_srv,
-            index,
+            source_index: index,
             name: source.name.clone(),
             is_service: source.is_service,
             last_addresses: source.addresses.clone(),
@@ -254,8 +255,8 @@ impl Scheduler {
     }
 
     /// Returns the next address to contact, which belongs neither to this node nor to a live peer.
-    pub(super) fn poll_contact(&mut self) -> Option<SocketAddr> {
-        self.pending_contacts.pop_first()
+    pub(super) fn poll_address_to_contact(&mut self) -> Option<SocketAddr> {
+        self.addresses_to_contact.pop_first()
     }
 
     /// Returns the current results of discovery.
@@ -264,23 +265,23 @@ impl Scheduler {
         // A single seed usually names another node, and must not look like a cluster of one.
         let lacks_own =
             !distinct.is_empty() && !self.local_addresses.iter().any(|own| distinct.contains(own));
-        let [answered, nothing, failed] = self.lookup_outcomes;
+        let [answered, nothing, failed] = self.lookup_counts_by_outcome;
         let names = self.sources.iter().filter(|source| !source.is_literal_address);
         DiscoveryStatus {
             addresses: distinct.len() + usize::from(lacks_own),
             names: names.map(PeerSource::status).collect(),
             lookups: [("answered", answered), ("nothing", nothing), ("failed", failed)],
             alone_since: self.alone_since,
-            lists_only_self: self.sources.iter().all(|source| self.lists_only_self(source)),
+            dns_lists_only_self: self.sources.iter().all(|source| self.lists_only_self(source)),
             dns_omits_self: self.dns_omits_self(),
-            listed_nodes: self.listed_nodes(),
+            dns_node_count: self.dns_node_count(),
         }
     }
 
     fn lists_only_self(&self, source: &PeerSource) -> bool {
         let mut addresses = source.addresses.iter();
         let is_own = addresses.all(|address| self.local_addresses.contains(address));
-        is_own && (source.is_literal_address || source.self_only_answers >= SELF_ONLY_ANSWERS_MIN)
+        is_own && (source.is_literal_address || source.self_only_answer_count >= SELF_ONLY_ANSWERS_MIN)
     }
 
     /// Returns whether all service names have answers, and none lists this node. Such answers predate this node, so other nodes
@@ -291,7 +292,7 @@ impl Scheduler {
         let is_answered = |source: &PeerSource| match source.error {
             None => !source.addresses.is_empty(),
             Some(ResolveError::NoRecords) => true,
-            Some(ResolveError::Failed(_)) => false,
+            Some(ResolveError::QueryFailed(_)) => false,
         };
         services.peek().is_some()
             && services.all(|source| {
@@ -301,7 +302,7 @@ impl Scheduler {
 
     /// Returns the number of nodes that the service names list, including this one. A node may have both an IPv4 and an IPv6
     /// address, so only the larger family is counted.
-    fn listed_nodes(&self) -> Option<usize> {
+    fn dns_node_count(&self) -> Option<usize> {
         let services = || self.sources.iter().filter(|source| source.is_service);
         if services().any(|source| source.addresses.is_empty()) {
             return None;
@@ -320,7 +321,7 @@ impl Scheduler {
         let addresses = addresses.into_iter().flatten();
         let unknown = addresses
             .filter(|address| !self.local_addresses.contains(address) && !self.live_peers.contains(address));
-        self.pending_contacts.extend(unknown);
+        self.addresses_to_contact.extend(unknown);
     }
 
     /// Schedules the next lookup of the source at `index`, with exponential backoff while no peer is known. Jitter keeps nodes
@@ -331,12 +332,12 @@ impl Scheduler {
             return;
         };
         let pause = if nodes == 1 {
-            let (first, longest) = LOOKUP_BACKOFF;
+            let (first, longest) = LOOKUP_BACKOFF_RANGE;
             let factor = 1 << source.lookup_count.min(10);
             let full = first.saturating_mul(factor).min(longest);
             full.mul_f64(rng.random_range(0.75..=1.0))
         } else {
-            let (shortest, longest) = REFRESH_INTERVAL;
+            let (shortest, longest) = REFRESH_INTERVAL_RANGE;
             let max = REFRESH_DELAY_PER_NODE.saturating_mul(nodes.max(3)).min(longest);
             rng.random_range(shortest..=max)
         };
@@ -348,7 +349,7 @@ impl Scheduler {
 impl PeerSource {
     /// Returns the DNS flags for the current lookup, and whether to always query SRV records.
     fn query_variant(&self) -> (CacheBypassFlags, bool) {
-        let lookup = self.lookup_count % VARIANT_CYCLE_LOOKUPS;
+        let lookup = self.lookup_count % LOOKUPS_PER_VARIANT_CYCLE;
         let current = QUERY_VARIANTS.iter().rev().find(|(begins, ..)| *begins <= lookup);
         let default = (CacheBypassFlags::default(), true);
         current.map_or(default, |&(_, flags, query_srv)| (flags, query_srv))

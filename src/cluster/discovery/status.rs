@@ -15,11 +15,11 @@ pub struct DiscoveryStatus {
     /// The time since which no peer is alive, on the gossip thread's monotonic clock; `None` while a peer is alive.
     pub alone_since: Option<Duration>,
     /// Whether there are no sources, or all of them list only this node. A DNS name must do so twice in a row.
-    pub(crate) lists_only_self: bool,
+    pub(crate) dns_lists_only_self: bool,
     /// Whether the names in `cluster.dns` have answers that omit this node, and so may omit other nodes too.
     pub(crate) dns_omits_self: bool,
     /// The number of nodes that the names in `cluster.dns` list; `None` until each name has listed some.
-    pub(crate) listed_nodes: Option<usize>,
+    pub(crate) dns_node_count: Option<usize>,
 }
 
 /// The lookup result of a DNS name used for peer discovery.

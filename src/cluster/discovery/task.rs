@@ -28,7 +28,7 @@ pub(crate) struct Discovery {
     resolver: PeerResolver,
     dynamic_seeds: Option<DynamicSeeds>,
     /// The gossip port, if gossip listens on a wildcard address. Discovered addresses with this port may belong to this node.
-    wildcard_port: Option<u16>,
+    wildcard_bind_port: Option<u16>,
     status: watch::Sender<Arc<DiscoveryStatus>>,
 }
 
@@ -69,7 +69,7 @@ impl Discovery {
             scheduler,
             resolver: PeerResolver::new(&config.name_servers),
             dynamic_seeds: config.dynamic_seeds.clone(),
-            wildcard_port: config.binds_wildcard.then_some(own.port()),
+            wildcard_bind_port: config.binds_wildcard.then_some(own.port()),
             status,
         };
         (discovery, receiver)
@@ -90,7 +90,7 @@ impl Discovery {
             while let Some(query) = self.scheduler.poll_query() {
                 lookups.spawn(self.resolver.look_up(query));
             }
-            while let Some(address) = self.scheduler.poll_contact() {
+            while let Some(address) = self.scheduler.poll_address_to_contact() {
                 if self.is_local(address) {
                     self.scheduler.add_local_address(address);
                     continue;
@@ -101,7 +101,7 @@ impl Discovery {
                     return;
                 }
             }
-            self.publish();
+            self.publish_status();
             let longest = now.saturating_add(SLEEP_MAX);
             let next_lookup = self.scheduler.poll_timeout();
             let deadline = next_lookup.map_or(longest, |deadline| deadline.min(longest));
@@ -116,7 +116,7 @@ impl Discovery {
                     self.scheduler.handle_dynamic_seeds(&seeds, clock.monotonic());
                 }
                 Some(Ok((index, answer))) = lookups.join_next() => {
-                    self.scheduler.handle_answer(index, answer, clock.monotonic(), &mut rng);
+                    self.scheduler.handle_dns_answer(index, answer, clock.monotonic(), &mut rng);
                 }
             }
         }
@@ -125,11 +125,11 @@ impl Discovery {
     /// Returns whether `address` is another address of this node. In a dual-stack cluster, DNS lists both addresses of each
     /// pod.
     fn is_local(&self, address: SocketAddr) -> bool {
-        self.wildcard_port == Some(address.port()) && source_ip_for(address) == Some(address.ip())
+        self.wildcard_bind_port == Some(address.port()) && source_ip_for(address) == Some(address.ip())
     }
 
     /// Publishes the discovery status, and logs the changes.
-    fn publish(&self) {
+    fn publish_status(&self) {
         let status = self.scheduler.status();
         let previous = Arc::clone(&self.status.borrow());
         if *previous == status {

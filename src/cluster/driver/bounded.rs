@@ -13,7 +13,7 @@ use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{Now, UnixMillis};
 use weir_telemetry::log::{info, warn};
 
-use super::bounded_log::{ShareLog, ShareNotice};
+use super::bounded_log::{ShareChangeLogger, ShareNotice};
 use crate::membership::attributes::{HANDOFF_KEY, ROSTER_KEY};
 use crate::membership::task::MembershipCommand;
 
@@ -28,12 +28,12 @@ pub(crate) struct EscrowDriver {
     mode: watch::Receiver<ModeVersion>,
     membership: mpsc::Sender<MembershipCommand>,
     /// The versions of the roster record and the handoff record that were last passed to membership.
-    published_versions: [u64; 2],
-    log: ShareLog,
+    published_roster_handoff_versions: [u64; 2],
+    log: ShareChangeLogger,
     /// The configured minimum number of members to bootstrap a cluster.
-    min_roster: usize,
+    bootstrap_members_min: usize,
     /// Whether bootstrapping also requires a majority of the nodes that DNS lists.
-    needs_dns_majority: bool,
+    bootstrap_needs_dns_majority: bool,
 }
 
 impl EscrowDriver {
@@ -57,21 +57,22 @@ impl EscrowDriver {
             limiter,
             mode,
             membership,
-            published_versions: [0; 2],
-            log: ShareLog::default(),
-            min_roster,
-            needs_dns_majority: min_roster_by_dns,
+            published_roster_handoff_versions: [0; 2],
+            log: ShareChangeLogger::default(),
+            bootstrap_members_min: min_roster,
+            bootstrap_needs_dns_majority: min_roster_by_dns,
         };
-        driver.handle_listed_nodes(None);
+        driver.handle_dns_node_count(None);
         driver
     }
 
     /// Updates the bootstrap minimum from the number of nodes that DNS lists, including this one. If DNS lists none yet, a
     /// second node is required: otherwise unlisted nodes that start together would each form their own cluster.
-    pub(crate) fn handle_listed_nodes(&mut self, nodes: Option<usize>) {
-        if self.needs_dns_majority {
+    pub(crate) fn handle_dns_node_count(&mut self, nodes: Option<usize>) {
+        if self.bootstrap_needs_dns_majority {
             let majority = nodes.map_or(2, |nodes| nodes / 2 + 1);
-            self.escrow.set_min_roster(self.min_roster.max(majority));
+            self.escrow
+                .set_min_roster(self.bootstrap_members_min.max(majority));
         }
     }
 
@@ -80,7 +81,7 @@ impl EscrowDriver {
         &self.shares
     }
 
-    pub(crate) fn handle_view(&mut self, view: &ClusterView, now: Now) {
+    pub(crate) fn handle_cluster_view(&mut self, view: &ClusterView, now: Now) {
         self.escrow.handle_members(view.sights(), now.wall);
     }
 
@@ -93,20 +94,20 @@ impl EscrowDriver {
     pub(crate) fn poll(&mut self, replication: &mut Replication, now: Now) {
         let applied = (*self.mode.borrow()).into();
         if self.escrow.look_at_rules(&self.limiter, applied, now) {
-            let notices = self.log.update(&self.escrow.status());
+            let notices = self.log.notices_for_status(&self.escrow.status());
             notices.iter().for_each(ShareNotice::log);
         }
         let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
         for replica in &outcome.inherited {
             info!(target: LOG_TARGET, %replica, "took over the allowance of a departed node");
         }
-        self.publish_records();
+        self.publish_roster_and_handoff();
     }
 
     /// Starts leaving the cluster. [`EscrowDriver::can_exit`] reports when this node may stop.
     pub(crate) fn leave(&mut self, now: Now) {
         self.escrow.leave(now.wall);
-        self.publish_records();
+        self.publish_roster_and_handoff();
     }
 
     pub(crate) fn can_exit(&self) -> bool {
@@ -118,7 +119,7 @@ impl EscrowDriver {
         for replica in &removed {
             warn!(target: LOG_TARGET, %replica, "node removed from the roster by an operator; it gets no share of later windows");
         }
-        self.publish_records();
+        self.publish_roster_and_handoff();
         Ok(removed)
     }
 
@@ -131,15 +132,15 @@ impl EscrowDriver {
     }
 
     /// Passes changed records to membership. If its queue is full, the next poll retries.
-    fn publish_records(&mut self) {
+    fn publish_roster_and_handoff(&mut self) {
         let membership = &self.membership;
         let send = |published: &mut u64, version, key, text: &dyn Fn() -> String| {
-            let command = || MembershipCommand::Publish(key, text());
+            let command = || MembershipCommand::PublishAttribute(key, text());
             if version != *published && membership.try_send(command()).is_ok() {
                 *published = version;
             }
         };
-        let [roster, handoff] = &mut self.published_versions;
+        let [roster, handoff] = &mut self.published_roster_handoff_versions;
         if let Some(record) = self.escrow.roster_record() {
             send(roster, record.version, ROSTER_KEY, &|| record.to_text());
         }

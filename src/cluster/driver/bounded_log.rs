@@ -14,16 +14,16 @@ const LOG_TARGET: &str = "weir::cluster::notices";
 
 /// The conditions that have already been logged.
 #[derive(Debug, Default)]
-pub(crate) struct ShareLog {
-    periods_without_share: Vec<LoggedPeriod>,
+pub(crate) struct ShareChangeLogger {
+    periods_without_share: Vec<PeriodWithoutShare>,
     stale_replicas: BTreeSet<ReplicaId>,
 }
 
 /// The last logged state of a period without a share.
 #[derive(Debug)]
-struct LoggedPeriod {
+struct PeriodWithoutShare {
     period: Period,
-    start: UnixMillis,
+    window_start: UnixMillis,
     reason: Discriminant<NoShareReason>,
 }
 
@@ -42,13 +42,13 @@ pub(crate) enum ShareNotice {
     StaleReplica { replica: ReplicaId },
 }
 
-impl ShareLog {
+impl ShareChangeLogger {
     /// Returns notices for the conditions in `status` that have not been logged yet.
-    pub(crate) fn update(&mut self, status: &EscrowStatus) -> Vec<ShareNotice> {
+    pub(crate) fn notices_for_status(&mut self, status: &EscrowStatus) -> Vec<ShareNotice> {
         let periods = status.periods.iter();
-        let mut notices: Vec<_> = periods.filter_map(|it| self.update_period(it)).collect();
+        let mut notices: Vec<_> = periods.filter_map(|it| self.notice_for_period(it)).collect();
         let in_use =
-            |logged: &LoggedPeriod| status.periods.iter().any(|status| status.period == logged.period);
+            |logged: &PeriodWithoutShare| status.periods.iter().any(|status| status.period == logged.period);
         self.periods_without_share.retain(in_use);
         let stale: BTreeSet<_> = stale_replicas(&status.members).cloned().collect();
         let added = stale.difference(&self.stale_replicas).cloned();
@@ -59,9 +59,9 @@ impl ShareLog {
 
     /// Returns a notice if a period lost or regained its share. The reason changes quickly while nodes join, so a missing share
     /// is logged again only for a later window with a different reason.
-    fn update_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
+    fn notice_for_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
-        let is_same_period = |it: &LoggedPeriod| it.period == period;
+        let is_same_period = |it: &PeriodWithoutShare| it.period == period;
         let logged = self.periods_without_share.iter().position(is_same_period);
         if let Some(members) = status.divisor {
             self.periods_without_share.remove(logged?);
@@ -71,13 +71,15 @@ impl ShareLog {
         if reason == NoShareReason::Leaving {
             return None;
         }
-        let now = LoggedPeriod {
+        let now = PeriodWithoutShare {
             period,
-            start: status.window.start,
+            window_start: status.window.start,
             reason: discriminant(&reason),
         };
         match logged.map(|at| &mut self.periods_without_share[at]) {
-            Some(logged) if logged.start == now.start || logged.reason == now.reason => return None,
+            Some(logged) if logged.window_start == now.window_start || logged.reason == now.reason => {
+                return None;
+            }
             Some(logged) => *logged = now,
             None => self.periods_without_share.push(now),
         }
@@ -145,7 +147,7 @@ mod tests {
         }
     }
 
-    fn member(replica: ReplicaId, dead: bool, departed: bool) -> MemberStatus {
+    fn test_member_status(replica: ReplicaId, dead: bool, departed: bool) -> MemberStatus {
         MemberStatus {
             replica,
             from: UnixMillis(1),
@@ -156,7 +158,7 @@ mod tests {
         }
     }
 
-    fn status(
+    fn test_escrow_status(
         members: Vec<MemberStatus>,
         at: u64,
         divisor: Option<usize>,
@@ -180,8 +182,10 @@ mod tests {
 
     #[test]
     fn a_lack_of_shares_is_told_once_for_each_reason_that_lasts_and_so_is_its_end() {
-        let mut notices = ShareLog::default();
-        let mut logged = |at, divisor, blocked| notices.update(&status(Vec::new(), at, divisor, blocked));
+        let mut notices = ShareChangeLogger::default();
+        let mut logged = |at, divisor, blocked| {
+            notices.notices_for_status(&test_escrow_status(Vec::new(), at, divisor, blocked))
+        };
         let gathering = NoShareReason::Gathering {
             present: 1,
             needed: 2,
@@ -226,17 +230,21 @@ mod tests {
 
     #[test]
     fn a_dead_life_of_a_living_node_is_told_once_and_a_dead_node_is_not() {
-        let mut notices = ShareLog::default();
-        let alive = member(replica("b", 9), false, false);
-        let mut logged =
-            |members: &[MemberStatus]| notices.update(&status(members.to_vec(), 1, Some(1), None));
-        let dead = member(replica("b", 5), true, false);
+        let mut notices = ShareChangeLogger::default();
+        let alive = test_member_status(replica("b", 9), false, false);
+        let mut logged = |members: &[MemberStatus]| {
+            notices.notices_for_status(&test_escrow_status(members.to_vec(), 1, Some(1), None))
+        };
+        let dead = test_member_status(replica("b", 5), true, false);
         assert_eq!(logged(std::slice::from_ref(&dead)), []);
         let notice = ShareNotice::StaleReplica {
             replica: replica("b", 5),
         };
         assert_eq!(logged(&[dead.clone(), alive.clone()]), [notice]);
         assert_eq!(logged(&[dead, alive.clone()]), []);
-        assert_eq!(logged(&[member(replica("b", 5), true, true), alive]), []);
+        assert_eq!(
+            logged(&[test_member_status(replica("b", 5), true, true), alive]),
+            []
+        );
     }
 }

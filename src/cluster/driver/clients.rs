@@ -38,7 +38,7 @@ pub enum SurveyReply {
 }
 
 /// The replies of all live peers.
-pub type Replies = Vec<(ReplicaId, SurveyReply)>;
+pub type SurveyReplies = Vec<(ReplicaId, SurveyReply)>;
 
 /// A survey question received from a peer.
 #[derive(Debug)]
@@ -50,19 +50,19 @@ pub struct PeerQuery {
 }
 
 struct Survey {
-    question: Vec<u8>,
+    encoded_question: Vec<u8>,
     pending_peers: Vec<(ReplicaId, SyncPeer)>,
     /// The peers that answered a barrier with log versions that this node does not hold yet.
     pending_barriers: Vec<(ReplicaId, Digest)>,
-    replies: Replies,
+    replies: SurveyReplies,
     retry_at: Duration,
     deadline: Duration,
-    result_sender: oneshot::Sender<Replies>,
+    result_sender: oneshot::Sender<SurveyReplies>,
 }
 
 /// Replicates per-client records, and tracks the surveys in progress.
-pub(crate) struct ClientDriver {
-    pub(crate) sync: ClientSync,
+pub(crate) struct ClientSyncDriver {
+    pub(crate) client_sync: ClientSync,
     view: Arc<ClusterView>,
     legacy_replicas: LegacyReplicas,
     surveys: HashMap<u64, Survey>,
@@ -70,7 +70,7 @@ pub(crate) struct ClientDriver {
     peer_queries: mpsc::Sender<PeerQuery>,
 }
 
-impl ClientDriver {
+impl ClientSyncDriver {
     pub(crate) fn new(
         me: &ReplicaId,
         limiter: Arc<Limiter>,
@@ -79,7 +79,7 @@ impl ClientDriver {
         queries: mpsc::Sender<PeerQuery>,
     ) -> Self {
         Self {
-            sync: ClientSync::new(me, limiter, message_bytes),
+            client_sync: ClientSync::new(me, limiter, message_bytes),
             view: Arc::default(),
             legacy_replicas: older,
             surveys: HashMap::new(),
@@ -88,11 +88,11 @@ impl ClientDriver {
         }
     }
 
-    pub(crate) fn handle_view(&mut self, view: Arc<ClusterView>, now: Now) {
+    pub(crate) fn handle_cluster_view(&mut self, view: Arc<ClusterView>, now: Now) {
         let peers = view.members.iter().filter(|member| member.is_staying_peer());
         let peers = peers.filter(|member| !self.legacy_replicas.load().contains(&member.replica));
         let ring = peers.map(|member| SyncPeer::new(&member.replica, member.address));
-        self.sync.set_peers(ring.collect(), now);
+        self.client_sync.set_peers(ring.collect(), now);
         self.view = view;
     }
 
@@ -103,12 +103,12 @@ impl ClientDriver {
         replication: &mut Replication,
         now: Now,
     ) {
-        let Some(message) = self.sync.handle_message(from, bytes, now) else {
+        let Some(message) = self.client_sync.handle_message(from, bytes, now) else {
             return;
         };
         let (peer, id, bytes) = (message.peer, message.id, message.bytes);
         if !message.is_reply && bytes.is_empty() {
-            if let Some(versions) = replication.push_all(now) {
+            if let Some(versions) = replication.push_all_counts(now) {
                 let frame = Frame {
                     sender: replication.me().clone(),
                     sent_at: now.wall,
@@ -124,7 +124,7 @@ impl ClientDriver {
         } else if let Some(survey) = self.surveys.get_mut(&id)
             && let Some(at) = survey.pending_peers.iter().position(|it| peer.is_replica(&it.0))
         {
-            if survey.question.is_empty() {
+            if survey.encoded_question.is_empty() {
                 if let Ok(Body::Digest(versions)) = codec::decode(&bytes).map(|frame| frame.body) {
                     let replica = survey.pending_peers.swap_remove(at).0;
                     survey.pending_barriers.push((replica, versions));
@@ -137,7 +137,7 @@ impl ClientDriver {
     }
 
     /// Completes each pending barrier reply once `replication` has received the log versions that the peer listed in it.
-    pub(crate) fn check_barriers(&mut self, replication: &Replication) {
+    pub(crate) fn complete_caught_up_barriers(&mut self, replication: &Replication) {
         let is_held = |it: &DigestEntry| replication.held(&it.log) >= it.confirmed;
         for survey in self.surveys.values_mut() {
             let barriers = &mut survey.pending_barriers;
@@ -148,7 +148,7 @@ impl ClientDriver {
     }
 
     /// Starts a survey of all live peers.
-    pub(crate) fn start_survey(&mut self, question: Vec<u8>, done: oneshot::Sender<Replies>, now: Now) {
+    pub(crate) fn start_survey(&mut self, question: Vec<u8>, done: oneshot::Sender<SurveyReplies>, now: Now) {
         let (mut waiting, mut replies) = (Vec::new(), Vec::new());
         // A peer that is leaving can still have unsent counts.
         let is_target = |it: &&Member| it.is_staying_peer() || question.is_empty() && it.live && !it.is_self;
@@ -161,7 +161,7 @@ impl ClientDriver {
             }
         }
         let survey = Survey {
-            question,
+            encoded_question: question,
             pending_peers: waiting,
             pending_barriers: Vec::new(),
             replies,
@@ -174,7 +174,7 @@ impl ClientDriver {
     }
 
     pub(crate) fn send_answer(&mut self, query: &PeerQuery, bytes: Vec<u8>) {
-        self.sync.send_survey(SurveyMessage {
+        self.client_sync.send_survey(SurveyMessage {
             peer: query.peer,
             id: query.id,
             is_reply: true,
@@ -187,8 +187,8 @@ impl ClientDriver {
         if !self.surveys.is_empty() {
             self.poll_surveys(now.monotonic);
         }
-        let has_more = self.sync.poll(context, now);
-        while let Some((to, message)) = self.sync.poll_transmit() {
+        let has_more = self.client_sync.poll(context, now);
+        while let Some((to, message)) = self.client_sync.poll_transmit() {
             sender.send_message(to, &message).await;
         }
         has_more
@@ -208,11 +208,11 @@ impl ClientDriver {
         for (id, survey) in self.surveys.iter_mut().filter(|(_, it)| it.retry_at <= now) {
             survey.retry_at = now + SURVEY_RETRY_INTERVAL;
             for (_, peer) in &survey.pending_peers {
-                self.sync.send_survey(SurveyMessage {
+                self.client_sync.send_survey(SurveyMessage {
                     peer: *peer,
                     id: *id,
                     is_reply: false,
-                    bytes: survey.question.clone(),
+                    bytes: survey.encoded_question.clone(),
                 });
             }
         }

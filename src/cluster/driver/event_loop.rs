@@ -24,7 +24,7 @@ use weir_core::table::RowRef;
 use weir_telemetry::log::{debug, warn};
 
 use super::bounded::EscrowDriver;
-use super::clients::{ClientDriver, PeerQuery, Replies};
+use super::clients::{ClientSyncDriver, PeerQuery, SurveyReplies};
 use super::readiness::Readiness;
 use crate::clock::{self, Clock};
 use crate::discovery::status::DiscoveryStatus;
@@ -59,30 +59,30 @@ pub(crate) enum DriverCommand {
     /// the tokens.
     Leave(oneshot::Sender<()>),
     /// Sends a question to all live peers. Without a question, waits for their counts.
-    Survey(Option<Box<SurveyQuery>>, oneshot::Sender<Replies>),
+    StartSurvey(Option<Box<SurveyQuery>>, oneshot::Sender<SurveyReplies>),
     /// Answers a peer's survey question.
-    Answer(Box<(PeerQuery, PeerReply)>),
+    AnswerSurvey(Box<(PeerQuery, PeerReply)>),
     /// Returns the roster, for the operator.
-    Roster(oneshot::Sender<EscrowStatus>),
+    GetEscrowStatus(oneshot::Sender<EscrowStatus>),
     /// Removes a node from the roster, and returns its removed replicas.
-    Forget(NodeId, oneshot::Sender<Result<Vec<ReplicaId>, ForgetError>>),
+    ForgetNode(NodeId, oneshot::Sender<Result<Vec<ReplicaId>, ForgetError>>),
 }
 
 /// The event loop's state: the replication core with its socket and channels.
 pub(crate) struct Driver {
     pub(crate) replication: Replication,
     pub(crate) escrow: EscrowDriver,
-    pub(crate) clients: ClientDriver,
+    pub(crate) client_sync_driver: ClientSyncDriver,
     pub(crate) transport: Arc<Transport>,
     pub(crate) receiver: Receiver,
     pub(crate) sender: Sender,
     pub(crate) membership_inbox: mpsc::Sender<InboxMessage>,
-    pub(crate) to_membership: mpsc::Sender<MembershipCommand>,
+    pub(crate) membership_commands: mpsc::Sender<MembershipCommand>,
     pub(crate) view: watch::Receiver<Arc<ClusterView>>,
     pub(crate) discovery: watch::Receiver<Arc<DiscoveryStatus>>,
     /// Whether any rule uses bounded mode at startup. The node then waits for peers of a previous incarnation, whatever DNS
     /// lists.
-    pub(crate) starts_bounded: bool,
+    pub(crate) starts_in_bounded_mode: bool,
     pub(crate) commands: mpsc::Receiver<DriverCommand>,
     pub(crate) flusher: Flusher,
     /// The ticket of the newest flush whose datagrams have not all been sent.
@@ -104,15 +104,15 @@ impl Driver {
                 // Membership and discovery share this thread: a flood must not starve them.
                 tokio::task::yield_now().await;
             } else {
-                self.wait().await;
+                self.wait_for_event().await;
             }
         }
     }
 
     /// Waits for the next event or deadline.
-    async fn wait(&mut self) {
+    async fn wait_for_event(&mut self) {
         let core = self.replication.poll_timeout();
-        let escrow = self.escrow.poll_timeout().map(|at| self.clock.deadline(at));
+        let escrow = self.escrow.poll_timeout().map(|at| self.clock.to_monotonic(at));
         let deadline = escrow.map_or(core, |at| at.min(core));
         tokio::select! {
             // Biased to avoid the random draw. The order does not matter, because every wakeup runs the same iteration, which
@@ -146,24 +146,24 @@ impl Driver {
         if self.view.has_changed().unwrap_or(false) {
             let view = Arc::clone(&self.view.borrow_and_update());
             self.replication.set_frame_versions(&view);
-            self.receiver.set_legacy_peers(view.has_unnumbered);
+            self.receiver.set_has_legacy_peers(view.has_unnumbered);
             let now = self.clock.now();
             self.replication.handle_membership(&view.peers, now);
-            self.escrow.handle_view(&view, now);
+            self.escrow.handle_cluster_view(&view, now);
             self.readiness.set_has_peers(!view.peers.is_empty());
-            self.clients.handle_view(view, now);
+            self.client_sync_driver.handle_cluster_view(view, now);
             if !self.readiness.is_ready() {
                 // The status of a node that becomes ready must list the peers that it has caught up with.
                 self.next_status_at = Duration::ZERO;
             }
         }
         if self.discovery.has_changed().unwrap_or(false) {
-            self.handle_discovery();
+            self.apply_discovery_status();
         }
-        let more_received = self.receive();
+        let more_received = self.receive_datagram_batch();
         let was_connected = self.replication.is_in_touch();
         let notices = self.replication.handle_turn(!more_received, self.clock.now());
-        notices.into_iter().for_each(clock::log);
+        notices.into_iter().for_each(clock::log_time_notice);
         if was_connected && !self.replication.is_in_touch() {
             // The runtime has not polled the socket since this node was paused, and would report it as empty. It polls before
             // any timer fires.
@@ -171,7 +171,7 @@ impl Driver {
         }
         // Update the shares before handling requests that need tokens: a window may just have started.
         self.escrow.poll(&mut self.replication, self.clock.now());
-        if let Some(ticket) = self.flusher.take_request() {
+        if let Some(ticket) = self.flusher.take_flush_ticket() {
             self.replication.handle_local_change(self.clock.now());
             self.pending_flush_ticket = Some(ticket);
         }
@@ -179,35 +179,36 @@ impl Driver {
         if now.monotonic >= self.replication.poll_timeout() {
             self.replication.handle_timeout(now);
         }
-        let more_to_send = self.transmit().await;
+        let more_to_send = self.send_datagram_batch().await;
         // Datagrams in the core's outbox are not sent yet either. A request that has waited since this node was paused is
         // released only once the peers have been resynchronized.
         let is_flushed = !more_to_send && !self.replication.has_due() && self.replication.is_in_touch();
         if let Some(ticket) = self.pending_flush_ticket.take_if(|_| is_flushed) {
-            self.flusher.complete(ticket);
+            self.flusher.complete_flushes_through(ticket);
         }
         let context = SyncContext {
-            is_encrypted: self.transport.is_encrypted(),
-            is_ready: self.readiness.is_ready(),
+            is_gossip_encrypted: self.transport.is_encrypted(),
+            is_node_ready: self.readiness.is_ready(),
             is_leaving: self.leave_reply.is_some(),
         };
-        self.clients.check_barriers(&self.replication);
-        let more_records = self.clients.poll(&mut self.sender, context, now).await;
+        self.client_sync_driver
+            .complete_caught_up_barriers(&self.replication);
+        let more_records = self.client_sync_driver.poll(&mut self.sender, context, now).await;
         self.publish_state();
         more_received || more_to_send || more_records
     }
 
     /// Passes the discovery results to readiness and the escrow, which decide whether to wait for peers.
-    pub(crate) fn handle_discovery(&mut self) {
+    pub(crate) fn apply_discovery_status(&mut self) {
         let discovery = Arc::clone(&self.discovery.borrow_and_update());
         self.readiness
-            .set_alone(discovery.lists_only_self && !self.starts_bounded);
+            .set_alone(discovery.dns_lists_only_self && !self.starts_in_bounded_mode);
         self.readiness
             .set_missing_from_dns(discovery.dns_omits_self, self.clock.monotonic());
-        self.escrow.handle_listed_nodes(discovery.listed_nodes);
+        self.escrow.handle_dns_node_count(discovery.dns_node_count);
     }
 
-    fn receive(&mut self) -> bool {
+    fn receive_datagram_batch(&mut self) -> bool {
         for _ in 0..RECEIVE_BATCH_MAX {
             let now = self.clock.now();
             match self.receiver.receive(now.monotonic) {
@@ -217,18 +218,20 @@ impl Driver {
                         debug!(%error, "replication frame refused");
                     }
                 }
-                Some(Received::Message(from, message)) if ClientSync::accepts(&message) => {
-                    self.clients
+                Some(Received::MembershipMessage(from, message)) if ClientSync::is_sync_message(&message) => {
+                    self.client_sync_driver
                         .handle_message(from, &message, &mut self.replication, now);
                 }
-                Some(Received::Message(from, message)) => {
+                Some(Received::MembershipMessage(from, message)) => {
                     if self.membership_inbox.try_send((from, message)).is_err() {
-                        self.transport.counters().queue_full.add(1);
+                        self.transport.counters().dropped_queue_full.add(1);
                     }
                 }
-                Some(Received::Unverified(from)) => {
+                Some(Received::UnverifiedSender(from)) => {
                     // If the queue is full, the next such message retries.
-                    let _ = self.to_membership.try_send(MembershipCommand::Handshake(from));
+                    let _ = self
+                        .membership_commands
+                        .try_send(MembershipCommand::StartHandshake(from));
                 }
                 Some(Received::Nothing) => {}
                 None => return false,
@@ -239,7 +242,7 @@ impl Driver {
 
     /// Sends the datagrams that the core has ready, and returns whether more may be. `weir_core::gossip` decides their content
     /// and timing.
-    async fn transmit(&mut self) -> bool {
+    async fn send_datagram_batch(&mut self) -> bool {
         for _ in 0..SEND_BATCH_MAX {
             let Some(transmit) = self.replication.poll_transmit() else {
                 return false;
@@ -260,7 +263,7 @@ impl Driver {
         }
         let replication = &self.replication;
         let became_ready = self.readiness.update(now.monotonic, || {
-            replication.is_caught_up() && self.clients.sync.is_caught_up(now)
+            replication.is_caught_up() && self.client_sync_driver.client_sync.is_caught_up(now)
         });
         if became_ready && replication.misses_counts() {
             warn!("initial counter sync incomplete; serving with some counts missing");
@@ -268,7 +271,7 @@ impl Driver {
         if self.leave_reply.is_some()
             && replication.is_acknowledged()
             && self.escrow.can_exit()
-            && self.clients.sync.is_acknowledged()
+            && self.client_sync_driver.client_sync.are_all_records_acked()
             && let Some(acknowledged) = self.leave_reply.take()
         {
             // The caller may have stopped waiting.
@@ -330,19 +333,20 @@ impl Driver {
                 self.replication.handle_leave(now);
                 self.leave_reply = Some(acknowledged);
             }
-            DriverCommand::Survey(question, reply) => {
+            DriverCommand::StartSurvey(question, reply) => {
                 let question = question.map_or_else(Vec::new, |it| it.encode(self.transport.is_encrypted()));
-                self.clients.start_survey(question, reply, self.clock.now());
+                self.client_sync_driver
+                    .start_survey(question, reply, self.clock.now());
             }
-            DriverCommand::Answer(both) => {
+            DriverCommand::AnswerSurvey(both) => {
                 let (inquiry, answer) = *both;
-                self.clients
+                self.client_sync_driver
                     .send_answer(&inquiry, answer.encode(self.transport.is_encrypted()));
             }
-            DriverCommand::Roster(reply) => {
+            DriverCommand::GetEscrowStatus(reply) => {
                 let _ = reply.send(self.escrow.status());
             }
-            DriverCommand::Forget(node, reply) => {
+            DriverCommand::ForgetNode(node, reply) => {
                 let _ = reply.send(self.escrow.forget_node(&node, self.clock.now()));
             }
         }

@@ -14,16 +14,16 @@ pub(crate) struct Readiness {
     is_missing_from_dns: bool,
     /// The last time at which DNS did not list this node. The wait for a peer starts then, because the first answer that lists
     /// the node also names its peers, which have yet to be contacted.
-    missing_from_dns_at: Duration,
+    last_missing_from_dns_at: Duration,
     /// The time that a starting node waits for a peer.
-    join_grace: Duration,
+    peer_wait_timeout: Duration,
     has_peers: bool,
-    has_met_peers: bool,
+    has_ever_had_peers: bool,
 }
 
-/// The multiple of `join_grace` that a node waits for a peer while DNS does not list it. Pods that start together are listed
+/// The multiple of `peer_wait_timeout` that a node waits for a peer while DNS does not list it. Pods that start together are listed
 /// soon, but caches delay the answer. The wait must be finite, because DNS may list only ready pods.
-const UNLISTED_GRACE_FACTOR: u32 = 4;
+const MISSING_DNS_WAIT_FACTOR: u32 = 4;
 
 impl Readiness {
     pub(crate) fn new(ready: watch::Sender<bool>, is_alone: bool, join_grace: Duration) -> Self {
@@ -31,10 +31,10 @@ impl Readiness {
             ready,
             is_alone,
             is_missing_from_dns: false,
-            missing_from_dns_at: Duration::ZERO,
-            join_grace,
+            last_missing_from_dns_at: Duration::ZERO,
+            peer_wait_timeout: join_grace,
             has_peers: false,
-            has_met_peers: false,
+            has_ever_had_peers: false,
         }
     }
 
@@ -46,7 +46,7 @@ impl Readiness {
     /// Records whether the DNS answers omit this node at `now`.
     pub(crate) fn set_missing_from_dns(&mut self, is_unlisted: bool, now: Duration) {
         if std::mem::replace(&mut self.is_missing_from_dns, is_unlisted) {
-            self.missing_from_dns_at = now;
+            self.last_missing_from_dns_at = now;
         }
     }
 
@@ -57,7 +57,7 @@ impl Readiness {
     /// Records whether membership has live peers.
     pub(crate) fn set_has_peers(&mut self, has_peers: bool) {
         self.has_peers = has_peers;
-        self.has_met_peers |= has_peers;
+        self.has_ever_had_peers |= has_peers;
     }
 
     /// Evaluates readiness at the monotonic time `now`, and returns whether the node has just become ready. Once ready, a node
@@ -70,7 +70,7 @@ impl Readiness {
         let is_ready = if self.has_peers {
             is_caught_up()
         } else {
-            self.is_alone && !self.has_met_peers || now >= self.join_deadline()
+            self.is_alone && !self.has_ever_had_peers || now >= self.peer_wait_deadline()
         };
         if is_ready {
             self.ready.send_replace(true);
@@ -79,13 +79,13 @@ impl Readiness {
     }
 
     /// Returns the time since the start after which a node without peers becomes ready on its own.
-    fn join_deadline(&self) -> Duration {
-        let longest = self.join_grace.saturating_mul(UNLISTED_GRACE_FACTOR);
+    fn peer_wait_deadline(&self) -> Duration {
+        let longest = self.peer_wait_timeout.saturating_mul(MISSING_DNS_WAIT_FACTOR);
         if self.is_missing_from_dns {
             longest
         } else {
-            let listed_at = self.missing_from_dns_at.min(longest);
-            listed_at.saturating_add(self.join_grace)
+            let listed_at = self.last_missing_from_dns_at.min(longest);
+            listed_at.saturating_add(self.peer_wait_timeout)
         }
     }
 }
@@ -94,14 +94,14 @@ impl Readiness {
 mod tests {
     use super::*;
 
-    const JOIN_GRACE: Duration = Duration::from_secs(3);
+    const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-    fn readiness(is_alone: bool) -> (Readiness, watch::Receiver<bool>) {
+    fn test_readiness(is_alone: bool) -> (Readiness, watch::Receiver<bool>) {
         let (sender, receiver) = watch::channel(false);
-        (Readiness::new(sender, is_alone, JOIN_GRACE), receiver)
+        (Readiness::new(sender, is_alone, PEER_WAIT_TIMEOUT), receiver)
     }
 
-    fn is_ready(
+    fn update_and_check_ready(
         readiness: &mut Readiness,
         seen: &watch::Receiver<bool>,
         at: Duration,
@@ -113,63 +113,88 @@ mod tests {
 
     #[test]
     fn a_node_without_seeds_is_ready_at_once_and_one_with_seeds_waits_out_its_grace() {
-        let (mut is_alone, seen) = readiness(true);
-        assert!(is_ready(&mut is_alone, &seen, Duration::ZERO, true));
-        let (mut seeded, seen) = readiness(false);
-        let before = JOIN_GRACE - Duration::from_millis(1);
+        let (mut is_alone, seen) = test_readiness(true);
+        assert!(update_and_check_ready(&mut is_alone, &seen, Duration::ZERO, true));
+        let (mut seeded, seen) = test_readiness(false);
+        let before = PEER_WAIT_TIMEOUT - Duration::from_millis(1);
         // Without a peer the core has nothing to catch up with, and says so.
-        assert!(!is_ready(&mut seeded, &seen, before, true));
-        assert!(is_ready(&mut seeded, &seen, JOIN_GRACE, true));
+        assert!(!update_and_check_ready(&mut seeded, &seen, before, true));
+        assert!(update_and_check_ready(
+            &mut seeded,
+            &seen,
+            PEER_WAIT_TIMEOUT,
+            true
+        ));
     }
 
     #[test]
     fn a_node_that_dns_does_not_list_yet_waits_longer_but_not_for_ever() {
-        let (mut node, seen) = readiness(false);
+        let (mut node, seen) = test_readiness(false);
         node.set_missing_from_dns(true, Duration::ZERO);
-        assert!(!is_ready(
+        assert!(!update_and_check_ready(
             &mut node,
             &seen,
-            4 * JOIN_GRACE - Duration::from_millis(1),
+            4 * PEER_WAIT_TIMEOUT - Duration::from_millis(1),
             true
         ));
-        assert!(is_ready(&mut node, &seen, 4 * JOIN_GRACE, true));
+        assert!(update_and_check_ready(
+            &mut node,
+            &seen,
+            4 * PEER_WAIT_TIMEOUT,
+            true
+        ));
     }
 
     #[test]
     fn a_node_that_dns_lists_late_has_the_whole_grace_to_meet_its_peers() {
-        let (mut node, seen) = readiness(false);
+        let (mut node, seen) = test_readiness(false);
         node.set_missing_from_dns(true, Duration::ZERO);
-        node.set_missing_from_dns(false, 2 * JOIN_GRACE);
-        node.set_missing_from_dns(false, 2 * JOIN_GRACE + JOIN_GRACE / 2);
-        let before = 3 * JOIN_GRACE - Duration::from_millis(1);
-        assert!(!is_ready(&mut node, &seen, before, true));
-        assert!(is_ready(&mut node, &seen, 3 * JOIN_GRACE, true));
+        node.set_missing_from_dns(false, 2 * PEER_WAIT_TIMEOUT);
+        node.set_missing_from_dns(false, 2 * PEER_WAIT_TIMEOUT + PEER_WAIT_TIMEOUT / 2);
+        let before = 3 * PEER_WAIT_TIMEOUT - Duration::from_millis(1);
+        assert!(!update_and_check_ready(&mut node, &seen, before, true));
+        assert!(update_and_check_ready(
+            &mut node,
+            &seen,
+            3 * PEER_WAIT_TIMEOUT,
+            true
+        ));
     }
 
     #[test]
     fn a_node_that_met_a_peer_waits_for_its_counts_as_long_as_it_lives() {
-        let (mut node, seen) = readiness(false);
+        let (mut node, seen) = test_readiness(false);
         node.set_has_peers(true);
-        assert!(!is_ready(&mut node, &seen, JOIN_GRACE * 9, false));
-        assert!(is_ready(&mut node, &seen, JOIN_GRACE * 9, true));
+        assert!(!update_and_check_ready(
+            &mut node,
+            &seen,
+            PEER_WAIT_TIMEOUT * 9,
+            false
+        ));
+        assert!(update_and_check_ready(
+            &mut node,
+            &seen,
+            PEER_WAIT_TIMEOUT * 9,
+            true
+        ));
         assert!(
-            is_ready(&mut node, &seen, Duration::ZERO, false),
+            update_and_check_ready(&mut node, &seen, Duration::ZERO, false),
             "once ready, always ready"
         );
     }
 
     #[test]
     fn a_node_whose_only_peer_vanished_waits_for_another_one_no_longer_than_for_the_first() {
-        let (mut node, seen) = readiness(true);
+        let (mut node, seen) = test_readiness(true);
         node.set_has_peers(true);
         node.set_has_peers(false);
         // What names show is outdated: somebody was there.
-        assert!(!is_ready(
+        assert!(!update_and_check_ready(
             &mut node,
             &seen,
-            JOIN_GRACE - Duration::from_millis(1),
+            PEER_WAIT_TIMEOUT - Duration::from_millis(1),
             true
         ));
-        assert!(is_ready(&mut node, &seen, JOIN_GRACE, true));
+        assert!(update_and_check_ready(&mut node, &seen, PEER_WAIT_TIMEOUT, true));
     }
 }

@@ -1,4 +1,4 @@
-//! Updates the [`History`] of a node from its membership and from the histories that its peers publish.
+//! Updates the [`CoverageHistory`] of a node from its membership and from the histories that its peers publish.
 
 use std::sync::{MutexGuard, PoisonError};
 
@@ -8,7 +8,7 @@ use weir_core::table::CapacityLoss;
 use weir_core::{UnixMillis, Window};
 use weir_telemetry::clock::wall_clock;
 
-use super::History;
+use super::CoverageHistory;
 use crate::driver::clients::SurveyReply;
 use crate::driver::event_loop::DriverCommand;
 use crate::membership::attributes;
@@ -27,8 +27,9 @@ const UNDERCOUNT_CAUSES: [CapacityLoss; 5] = [
 #[doc(hidden)]
 impl ClusterHandle {
     /// Sets the IDs of the rule windows for which this node produces usage reports from now on.
-    pub fn set_meters(&self, meters: Vec<String>) {
-        self.history().set_meters(meters, wall_clock());
+    pub fn set_usage_meters(&self, meters: Vec<String>) {
+        self.lock_coverage_history()
+            .set_usage_meters(meters, wall_clock());
     }
 
     /// Merges the histories of the peers, and publishes the result. Waits for the counts of the live peers if their histories
@@ -36,29 +37,31 @@ impl ClusterHandle {
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
-    pub async fn exchange_history(&self, for_report: bool) -> Result<Vec<ReplicaId>, ClusterError> {
-        let texts = self.query(&self.membership, MembershipCommand::Histories).await?;
+    pub async fn exchange_coverage_history(&self, for_report: bool) -> Result<Vec<ReplicaId>, ClusterError> {
+        let texts = self
+            .query_task(&self.membership_commands, MembershipCommand::GetHistories)
+            .await?;
         let (members, now) = (self.members(), wall_clock());
         let me = members.iter().find(|member| member.is_self);
         let me = me.map(|member| &member.replica);
         let (own, others): (Vec<_>, Vec<_>) = texts.into_iter().partition(|(replica, _)| Some(replica) == me);
         let published = own.into_iter().find_map(|(_, text)| text);
         let differs = |text: &Option<String>| text.is_none() || *text != published;
-        let parse = |text: &Option<String>| History::from_text(text.as_deref().unwrap_or_default());
+        let parse = |text: &Option<String>| CoverageHistory::from_text(text.as_deref().unwrap_or_default());
         let others = others.iter().filter(|(_, text)| differs(text));
         let others: Vec<_> = others.map(|(replica, text)| (replica, parse(text))).collect();
-        let merge = |history: &mut History, synced: &[&ReplicaId]| {
+        let merge = |history: &mut CoverageHistory, synced: &[&ReplicaId]| {
             for (_, other) in others.iter().filter(|(replica, _)| synced.contains(replica)) {
                 history.merge_coverage(other);
             }
             let replicas = synced.iter().copied().chain(me);
-            replicas.for_each(|replica| history.record_synced(replica, now));
+            replicas.for_each(|replica| history.record_counts_received(replica, now));
             history.compact(now);
         };
         let has_changes = {
-            let mut history = self.history();
-            others.iter().for_each(|it| history.merge_losses(&it.1, now));
-            self.record_losses(&mut history, &members, now);
+            let mut history = self.lock_coverage_history();
+            others.iter().for_each(|it| history.merge_lost_counts(&it.1, now));
+            self.record_lost_counts(&mut history, &members, now);
             merge(&mut history, &[]);
             let live = members.iter().filter(|member| member.live);
             let mut best_case = history.clone();
@@ -68,67 +71,69 @@ impl ClusterHandle {
         };
         let mut replies = Vec::new();
         if has_changes || for_report {
-            let command = |reply| DriverCommand::Survey(None, reply);
-            replies = self.query(&self.driver, command).await?;
+            let command = |reply| DriverCommand::StartSurvey(None, reply);
+            replies = self.query_task(&self.driver, command).await?;
         }
         let is_answered = |(_, reply): &&(_, _)| matches!(reply, SurveyReply::Answered(_));
         let (synced, missing): (Vec<_>, Vec<_>) = replies.iter().partition(is_answered);
         let text = {
-            let mut history = self.history();
+            let mut history = self.lock_coverage_history();
             merge(&mut history, &synced.iter().map(|it| &it.0).collect::<Vec<_>>());
             // A cluster without reports gossips no details.
             match history.meters.is_empty() {
-                true => History::default().to_text(),
+                true => CoverageHistory::default().to_text(),
                 false => history.to_text(),
             }
         };
         if published.as_ref() != Some(&text) {
-            self.publish(attributes::HISTORY_KEY, text).await?;
+            self.publish(attributes::COVERAGE_HISTORY_KEY, text).await?;
         }
         Ok(missing.into_iter().map(|it| it.0.clone()).collect())
     }
 
     /// Returns the reasons for which the report of `meter` may lack hits of `window`.
     #[must_use]
-    pub fn gaps(&self, meter: &str, window: Window) -> Vec<String> {
-        self.history().gaps(meter, window)
+    pub fn usage_gap_reasons(&self, meter: &str, window: Window) -> Vec<String> {
+        self.lock_coverage_history().usage_gap_reasons(meter, window)
     }
 
     /// Returns the history to store with a snapshot that starts at `now`. `is_last` means that this node has stopped counting.
-    pub(crate) fn history_for_disk(&self, is_last: bool, now: UnixMillis) -> History {
-        let (members, status, mut history) = (self.members(), self.status(), self.history());
-        self.record_losses(&mut history, &members, now);
+    pub(crate) fn history_for_snapshot(&self, is_last: bool, now: UnixMillis) -> CoverageHistory {
+        let (members, status, mut history) = (self.members(), self.status(), self.lock_coverage_history());
+        self.record_lost_counts(&mut history, &members, now);
         history.compact(now);
         let live = members.iter().filter(|it| it.live && !(it.is_self && is_last));
-        let mut saved = history.for_disk(live.map(|it| (&it.replica, last_seen(it, &status, now))), now);
+        let mut saved = history.for_snapshot(live.map(|it| (&it.replica, last_seen(it, &status, now))), now);
         if let Some(me) = members.iter().find(|it| it.is_self && is_last) {
-            saved.record_finished(&me.replica, now);
+            saved.record_final_counts_received(&me.replica, now);
         }
         saved
     }
 
     /// Announces that this node is leaving with counts that no peer has acknowledged.
     pub(crate) async fn announce_unsent_counts(&self) -> Result<(), ClusterError> {
-        self.history().unflushed_at = wall_clock();
-        let text = self.history().to_text();
-        self.publish(attributes::HISTORY_KEY, text).await
+        self.lock_coverage_history().unflushed_at = wall_clock();
+        let text = self.lock_coverage_history().to_text();
+        self.publish(attributes::COVERAGE_HISTORY_KEY, text).await
     }
 
     /// Records in `history` the counts that this node dropped for lack of capacity, and the `members` that have disappeared.
-    fn record_losses(&self, history: &mut History, members: &[Member], now: UnixMillis) {
+    fn record_lost_counts(&self, history: &mut CoverageHistory, members: &[Member], now: UnixMillis) {
         let (losses, status) = (self.limiter.counters().losses(), self.status());
         let total = UNDERCOUNT_CAUSES.into_iter().map(|loss| losses.total(loss)).sum();
-        history.record_losses(total, now);
+        history.record_capacity_losses(total, now);
         for member in members.iter().filter(|member| !member.live) {
             match member.attributes.presence {
-                Presence::Left => history.record_finished(&member.replica, now),
+                Presence::Left => history.record_final_counts_received(&member.replica, now),
                 _ => history.record_unreachable(&member.replica, last_seen(member, &status, now), now),
             }
         }
     }
 
-    fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_coverage_history(&self) -> MutexGuard<'_, CoverageHistory> {
+        self.coverage_history
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -19,17 +19,17 @@ use weir_core::membership::{ClusterView, LimitChanges, Member, ModeVersion};
 use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
-use weir_core::{SyncMode, UnixMillis, Windows};
+use weir_core::{SyncMode, UnixMillis, WindowLimits};
 use weir_telemetry::problem::Problem;
 
 use super::ClusterError;
 use super::clock::Clock;
-use super::history::History;
+use super::history::CoverageHistory;
 use super::snapshot::SnapshotStore;
 use super::status::ClusterStatus;
 use crate::crypto::keyring::Keyring;
-use crate::crypto::seal::Envelope;
-use crate::driver::clients::{PeerQuery, Replies};
+use crate::crypto::seal::DatagramCipher;
+use crate::driver::clients::{PeerQuery, SurveyReplies};
 use crate::driver::event_loop::{DriverCommand, SnapshotRows};
 use crate::flusher::Flusher;
 use crate::membership::attributes;
@@ -39,7 +39,7 @@ use crate::membership::task::{LegacyReplicas, MembershipCommand};
 const QUERY_ROWS_MAX: usize = 1_000;
 
 /// The exit result of the gossip thread.
-pub(super) type GossipResult = Result<(), Arc<str>>;
+pub(super) type GossipExitResult = Result<(), Arc<str>>;
 
 /// A handle to the running gossip thread. Dropping the last handle stops the thread without notifying peers; use
 /// [`ClusterHandle::leave`] for a graceful shutdown.
@@ -48,23 +48,23 @@ pub struct ClusterHandle {
     /// unwind-safe.
     pub(super) limiter: AssertUnwindSafe<Arc<Limiter>>,
     pub(super) snapshot_store: Option<Arc<SnapshotStore>>,
-    pub(super) history: Mutex<History>,
+    pub(super) coverage_history: Mutex<CoverageHistory>,
     pub(super) legacy_replicas: LegacyReplicas,
     pub(super) peer_queries: Mutex<Option<mpsc::Receiver<PeerQuery>>>,
     pub(super) address: SocketAddr,
     pub(super) cluster_id: String,
-    pub(super) envelope: Arc<ArcSwap<Envelope>>,
+    pub(super) datagram_cipher: Arc<ArcSwap<DatagramCipher>>,
     pub(super) flusher: Flusher,
     pub(super) status: Arc<ArcSwap<ClusterStatus>>,
     pub(super) lease_health: Arc<ArcSwap<LeaseHealth>>,
     pub(super) view: watch::Receiver<Arc<ClusterView>>,
     pub(super) mode: watch::Receiver<ModeVersion>,
-    pub(super) problems: watch::Receiver<BTreeMap<ReplicaId, String>>,
+    pub(super) problems_by_replica: watch::Receiver<BTreeMap<ReplicaId, String>>,
     pub(super) credential_digests: watch::Receiver<BTreeMap<ReplicaId, String>>,
-    pub(super) limits: watch::Receiver<Arc<LimitChanges>>,
+    pub(super) limit_changes: watch::Receiver<Arc<LimitChanges>>,
     pub(super) ready: watch::Receiver<bool>,
-    pub(super) exit_result: watch::Receiver<Option<GossipResult>>,
-    pub(super) membership: mpsc::Sender<MembershipCommand>,
+    pub(super) exit_result: watch::Receiver<Option<GossipExitResult>>,
+    pub(super) membership_commands: mpsc::Sender<MembershipCommand>,
     pub(super) driver: mpsc::Sender<DriverCommand>,
 }
 
@@ -92,8 +92,8 @@ impl ClusterHandle {
 
     /// Replaces the gossip keys of a node that does not read them from a file.
     pub fn set_keys(&self, keys: &Keyring) {
-        self.envelope
-            .store(Arc::new(Envelope::sealed(keys, &self.cluster_id)));
+        self.datagram_cipher
+            .store(Arc::new(DatagramCipher::sealed(keys, &self.cluster_id)));
     }
 
     /// Returns the most recently published status of replication and transport.
@@ -134,13 +134,13 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`]; nothing changed.
     pub async fn set_mode(&self, mode: SyncMode) -> Result<ModeVersion, ClusterError> {
         let command = |reply| MembershipCommand::SetMode(mode, reply);
-        self.query(&self.membership, command).await
+        self.query_task(&self.membership_commands, command).await
     }
 
     /// Returns the runtime limit overrides that this node knows.
     #[must_use]
     pub fn limit_changes(&self) -> Arc<LimitChanges> {
-        Arc::clone(&self.limits.borrow())
+        Arc::clone(&self.limit_changes.borrow())
     }
 
     /// Overrides the windows of `rule` in the whole cluster; `None` removes the override. The change applies immediately on
@@ -149,7 +149,7 @@ impl ClusterHandle {
     ///
     /// # Errors
     /// [`ClusterError::Stopped`] and [`ClusterError::NotChanged`]; nothing changed.
-    pub async fn set_limits(&self, rule: String, windows: Option<Windows>) -> Result<(), ClusterError> {
+    pub async fn set_limits(&self, rule: String, windows: Option<WindowLimits>) -> Result<(), ClusterError> {
         self.set_limits_until(rule, windows, None).await
     }
 
@@ -160,11 +160,11 @@ impl ClusterHandle {
     pub async fn set_limits_until(
         &self,
         rule: String,
-        windows: Option<Windows>,
+        windows: Option<WindowLimits>,
         until: Option<UnixMillis>,
     ) -> Result<(), ClusterError> {
         let command = |reply| MembershipCommand::SetLimits(rule, windows, until, reply);
-        Ok(self.query(&self.membership, command).await??)
+        Ok(self.query_task(&self.membership_commands, command).await??)
     }
 
     /// Publishes the digest of the active configuration to peers.
@@ -181,7 +181,7 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
     pub async fn set_credentials_digest(&self, digest: Option<String>) -> Result<(), ClusterError> {
-        self.publish(attributes::CREDENTIALS_KEY, digest.unwrap_or_default())
+        self.publish(attributes::CREDENTIALS_DIGEST_KEY, digest.unwrap_or_default())
             .await
     }
 
@@ -197,7 +197,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_listen(&self, addresses: &[SocketAddr]) -> Result<(), ClusterError> {
-        self.publish(attributes::LISTENERS_KEY, attributes::listen_value(addresses))
+        self.publish(attributes::LISTENERS_KEY, attributes::encode_listeners(addresses))
             .await
     }
 
@@ -206,7 +206,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_missing(&self, missing: &[String]) -> Result<(), ClusterError> {
-        self.publish(attributes::READINESS_KEY, attributes::ready_value(missing))
+        self.publish(attributes::READINESS_KEY, attributes::encode_readiness(missing))
             .await
     }
 
@@ -227,7 +227,7 @@ impl ClusterHandle {
     /// Returns the problems that each live node has published.
     #[must_use]
     pub fn troubles(&self) -> BTreeMap<ReplicaId, String> {
-        self.problems.borrow().clone()
+        self.problems_by_replica.borrow().clone()
     }
 
     /// Returns whether this node has caught up with one peer after joining, or has timed out waiting for one. Once true, it
@@ -261,7 +261,7 @@ impl ClusterHandle {
     pub async fn row_counts(&self, mut rows: Vec<RowRef>) -> Result<Vec<RowCounts>, ClusterError> {
         rows.truncate(QUERY_ROWS_MAX);
         let command = |reply| DriverCommand::RowCounts(rows, reply);
-        self.query(&self.driver, command).await
+        self.query_task(&self.driver, command).await
     }
 
     /// Sends `question` to all live peers, and waits a limited time for their replies.
@@ -269,9 +269,9 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
-    pub async fn survey(&self, question: SurveyQuery) -> Result<Replies, ClusterError> {
-        let command = |reply| DriverCommand::Survey(Some(Box::new(question)), reply);
-        self.query(&self.driver, command).await
+    pub async fn survey(&self, question: SurveyQuery) -> Result<SurveyReplies, ClusterError> {
+        let command = |reply| DriverCommand::StartSurvey(Some(Box::new(question)), reply);
+        self.query_task(&self.driver, command).await
     }
 
     /// Takes the channel of survey requests from peers; later calls return `None`. Reply with [`ClusterHandle::answer_survey`].
@@ -287,14 +287,14 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
     pub async fn answer_survey(&self, inquiry: PeerQuery, answer: PeerReply) -> Result<(), ClusterError> {
-        self.send_to_driver(DriverCommand::Answer(Box::new((inquiry, answer))))
+        self.send_to_driver(DriverCommand::AnswerSurvey(Box::new((inquiry, answer))))
             .await
     }
 
     /// Returns the live peers whose version ignores runtime limits and bans of single clients.
     #[doc(hidden)]
     #[must_use]
-    pub fn peers_without_client_records(&self) -> Vec<ReplicaId> {
+    pub fn peers_without_client_sync(&self) -> Vec<ReplicaId> {
         let (view, older) = (self.view.borrow(), self.legacy_replicas.load());
         let peers = view.peers.iter().map(|(replica, _)| replica);
         peers.filter(|replica| older.contains(replica)).cloned().collect()
@@ -305,14 +305,14 @@ impl ClusterHandle {
     /// # Errors
     /// The write failed.
     #[doc(hidden)]
-    pub async fn save_client_changes(&self) -> io::Result<()> {
+    pub async fn save_client_overrides(&self) -> io::Result<()> {
         let Some(store) = self.snapshot_store.clone() else {
             return Ok(());
         };
         let limiter = Arc::clone(&self.limiter.0);
         let save = move || {
-            let saved = store.save_changes(&limiter);
-            saved.inspect_err(|error| store.record_result(Some(error.to_string())))
+            let saved = store.write_unsaved_overrides(&limiter);
+            saved.inspect_err(|error| store.record_write_result(Some(error.to_string())))
         };
         tokio::task::spawn_blocking(save).await?
     }
@@ -331,7 +331,7 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`].
     pub(super) async fn snapshot_rows(&self, from: u32) -> Result<SnapshotRows, ClusterError> {
         let command = |reply| DriverCommand::SnapshotRows(from, reply);
-        self.query(&self.driver, command).await
+        self.query_task(&self.driver, command).await
     }
 
     /// Returns this node's view of the roster, the shares and the handoff records.
@@ -339,7 +339,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     pub async fn roster(&self) -> Result<EscrowStatus, ClusterError> {
-        self.query(&self.driver, DriverCommand::Roster).await
+        self.query_task(&self.driver, DriverCommand::GetEscrowStatus)
+            .await
     }
 
     /// Removes `node` from the roster permanently, assuming that its process has stopped. It gets no share of windows that
@@ -349,8 +350,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`] and [`ClusterError::NotForgotten`]; nothing changed.
     pub async fn forget(&self, node: NodeId) -> Result<Vec<ReplicaId>, ClusterError> {
-        let command = |reply| DriverCommand::Forget(node, reply);
-        Ok(self.query(&self.driver, command).await??)
+        let command = |reply| DriverCommand::ForgetNode(node, reply);
+        Ok(self.query_task(&self.driver, command).await??)
     }
 
     /// Leaves the cluster gracefully: notifies the peers, flushes unsent counts, hands off tokens, waits up to `deadline` for
@@ -359,7 +360,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`] if the thread had already ended; the last counts may be lost.
     pub async fn leave(&self, deadline: Duration) -> Result<LeaveOutcome, ClusterError> {
-        self.query(&self.membership, MembershipCommand::MarkLeaving)
+        self.query_task(&self.membership_commands, MembershipCommand::MarkLeaving)
             .await?;
         let (acknowledged, is_acknowledged) = oneshot::channel();
         self.send_to_driver(DriverCommand::Leave(acknowledged)).await?;
@@ -377,7 +378,7 @@ impl ClusterHandle {
         }
         let remaining = deadline.saturating_sub(clock.monotonic());
         let depart = |reply| MembershipCommand::Depart(remaining, reply);
-        self.query(&self.membership, depart).await?;
+        self.query_task(&self.membership_commands, depart).await?;
         Ok(outcome)
     }
 
@@ -405,13 +406,13 @@ impl ClusterHandle {
 
     /// Publishes `value` under `key` of this node's membership state.
     async fn publish(&self, key: &'static str, value: String) -> Result<(), ClusterError> {
-        let command = MembershipCommand::Publish(key, value);
-        let sent = self.membership.send(command).await;
+        let command = MembershipCommand::PublishAttribute(key, value);
+        let sent = self.membership_commands.send(command).await;
         sent.map_err(|_| self.stopped_error())
     }
 
     /// Sends a command to a `task` of the gossip thread, and waits for its reply.
-    async fn query<C, T>(
+    async fn query_task<C, T>(
         &self,
         task: &mpsc::Sender<C>,
         command: impl FnOnce(oneshot::Sender<T>) -> C,

@@ -31,7 +31,7 @@ const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 /// A CRDT that records for which periods a node's counts are complete, and when hits may have been lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct History {
+pub(crate) struct CoverageHistory {
     /// The intervals whose counts have reached this node, sorted and disjoint. In memory, the last one has no end.
     covered: Vec<(UnixMillis, UnixMillis)>,
     /// The rule windows that have usage reports on this node. Each maps to the last time at which some gateway had no report
@@ -66,15 +66,15 @@ impl ProcessRun {
     }
 }
 
-impl History {
+impl CoverageHistory {
     /// Returns the history of a node that starts without any counts.
     pub(crate) fn new(now: UnixMillis) -> Self {
-        Self::default().resume(None, false, now)
+        Self::default().resume_after_restart(None, false, now)
     }
 
     /// Continues a history from disk. The restored counts may be complete only up to `valid_until`. If the files are not
     /// intact, other processes may have run since.
-    pub(crate) fn resume(
+    pub(crate) fn resume_after_restart(
         mut self,
         valid_until: Option<UnixMillis>,
         is_intact: bool,
@@ -101,7 +101,7 @@ impl History {
 
     /// Returns the history for a snapshot taken at `now`. `live` lists each live process with the time at which it was last
     /// seen.
-    pub(crate) fn for_disk<'a>(
+    pub(crate) fn for_snapshot<'a>(
         &self,
         live: impl IntoIterator<Item = (&'a ReplicaId, UnixMillis)>,
         now: UnixMillis,
@@ -109,7 +109,7 @@ impl History {
         let mut saved = self.clone();
         saved.covered.iter_mut().for_each(|it| it.1 = it.1.min(now));
         for (replica, held) in live {
-            saved.merge_run(replica.to_string(), ProcessRun { held, end: FOREVER });
+            saved.merge_process_run(replica.to_string(), ProcessRun { held, end: FOREVER });
         }
         saved
     }
@@ -125,7 +125,7 @@ impl History {
     }
 
     /// Sets the windows that this node reports from `now` on.
-    pub(crate) fn set_meters(&mut self, meters: Vec<String>, now: UnixMillis) {
+    pub(crate) fn set_usage_meters(&mut self, meters: Vec<String>, now: UnixMillis) {
         let unreported_at = self.restored_until.take().unwrap_or(now);
         let known = std::mem::take(&mut self.meters);
         for meter in meters.into_iter().take(REPORTED_WINDOWS_MAX) {
@@ -135,7 +135,7 @@ impl History {
     }
 
     /// Records the `total` number of times that this node has dropped counts for lack of capacity.
-    pub(crate) fn record_losses(&mut self, total: u64, now: UnixMillis) {
+    pub(crate) fn record_capacity_losses(&mut self, total: u64, now: UnixMillis) {
         if std::mem::replace(&mut self.losses, total) < total {
             // Rounded up, because each change is gossiped.
             self.evicted_at = self.evicted_at.max(UnixMillis(now.0.next_multiple_of(10_000)));
@@ -147,12 +147,12 @@ impl History {
         let known = self.runs.get(&replica.to_string()).copied().unwrap_or_default();
         if !known.has_gap() && known.held != FOREVER {
             let end = now.max(held.max(known.held).plus(Duration::from_millis(1)));
-            self.merge_run(replica.to_string(), ProcessRun { held, end });
+            self.merge_process_run(replica.to_string(), ProcessRun { held, end });
         }
     }
 
     /// Records that the final counts of `replica` have arrived.
-    pub(crate) fn record_finished(&mut self, replica: &ReplicaId, now: UnixMillis) {
+    pub(crate) fn record_final_counts_received(&mut self, replica: &ReplicaId, now: UnixMillis) {
         let run = self.runs.entry(replica.to_string()).or_default();
         if run.held != FOREVER {
             (run.held, run.end) = (FOREVER, now);
@@ -160,7 +160,7 @@ impl History {
     }
 
     /// Records that `replica` was alive at `time`, and that its counts have arrived.
-    pub(crate) fn record_synced(&mut self, replica: &ReplicaId, time: UnixMillis) {
+    pub(crate) fn record_counts_received(&mut self, replica: &ReplicaId, time: UnixMillis) {
         let run = self.runs.get_mut(&replica.to_string());
         if let Some(run) = run.filter(|run| run.has_gap()) {
             run.held = run.held.max(time);
@@ -168,12 +168,12 @@ impl History {
     }
 
     /// Merges the evidence of losses in the history of a peer.
-    pub(crate) fn merge_losses(&mut self, other: &Self, now: UnixMillis) {
+    pub(crate) fn merge_lost_counts(&mut self, other: &Self, now: UnixMillis) {
         for (meter, at) in &mut self.meters {
             *at = other.meters.get(meter).copied().unwrap_or(now).max(*at);
         }
         for (replica, run) in other.runs.iter().filter(|(_, run)| run.has_gap()) {
-            self.merge_run(replica.clone(), *run);
+            self.merge_process_run(replica.clone(), *run);
         }
         self.evicted_at = self.evicted_at.max(other.evicted_at);
         self.unflushed_at = self.unflushed_at.max(other.unflushed_at);
@@ -183,11 +183,11 @@ impl History {
     pub(crate) fn merge_coverage(&mut self, other: &Self) {
         self.covered.extend(&other.covered);
         for (replica, run) in &other.runs {
-            self.merge_run(replica.clone(), *run);
+            self.merge_process_run(replica.clone(), *run);
         }
     }
 
-    fn merge_run(&mut self, replica: String, other: ProcessRun) {
+    fn merge_process_run(&mut self, replica: String, other: ProcessRun) {
         let run = self.runs.entry(replica).or_default();
         (run.held, run.end) = (run.held.max(other.held), run.end.max(other.end));
     }
@@ -219,7 +219,7 @@ impl History {
     }
 
     /// Returns the reasons for which the report of `meter` may lack hits of `window`.
-    pub(crate) fn gaps(&self, meter: &str, window: Window) -> Vec<String> {
+    pub(crate) fn usage_gap_reasons(&self, meter: &str, window: Window) -> Vec<String> {
         let (mut gaps, mut known_until) = (Vec::new(), UnixMillis(0));
         for &(start, end) in &self.covered {
             if known_until < window.end && start > window.start {

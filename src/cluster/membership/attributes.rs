@@ -15,7 +15,7 @@ pub(crate) const PRESENCE_KEY: &str = "leaving";
 pub(crate) const ROSTER_KEY: &str = "roster";
 pub(crate) const HANDOFF_KEY: &str = "estate";
 /// Key of the runtime limit overrides, in the format of [`LimitChanges`](weir_core::membership::LimitChanges).
-pub(crate) const LIMITS_KEY: &str = "limits";
+pub(crate) const LIMIT_CHANGES_KEY: &str = "limits";
 
 /// Key of the reasons why a node is not ready for requests.
 pub(crate) const READINESS_KEY: &str = "ready";
@@ -28,13 +28,13 @@ pub(crate) const PROBLEMS_BYTES_MAX: usize = 8 << 10;
 pub(crate) const HAS_SEQUENCE_NUMBERS_KEY: &str = "numbered";
 
 /// Key that is present if a node replicates per-client records. The value is ignored.
-pub(crate) const HAS_CLIENT_RECORDS_KEY: &str = "clients";
+pub(crate) const SUPPORTS_CLIENT_SYNC_KEY: &str = "clients";
 
 /// Key of the digest of a gateway's consumers and credentials. Absent or empty on other nodes.
-pub(crate) const CREDENTIALS_KEY: &str = "credentials";
+pub(crate) const CREDENTIALS_DIGEST_KEY: &str = "credentials";
 
 /// Key of a gateway's [`History`](crate::history::History). Empty until it has its rules and counts, and absent up to 0.4.0.
-pub(crate) const HISTORY_KEY: &str = "history";
+pub(crate) const COVERAGE_HISTORY_KEY: &str = "history";
 
 pub(crate) const VERSION_KEY: &str = "version";
 pub(crate) const CONFIG_DIGEST_KEY: &str = "config";
@@ -47,7 +47,7 @@ const VALUE_BYTES_MAX: usize = 64;
 /// The maximum accepted length of the [`READINESS_KEY`] value: twice the length of all possible reasons.
 const READINESS_BYTES_MAX: usize = 512;
 /// The separator between the reasons in the [`READINESS_KEY`] value.
-const REASON_SEPARATOR: &str = "; ";
+const UNREADY_REASON_SEPARATOR: &str = "; ";
 /// The maximum number of listener addresses that are published, or accepted from a peer.
 const LISTENERS_MAX: usize = 16;
 
@@ -56,15 +56,15 @@ pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
     let frame_version = attributes.frame_version.map(|it| it.to_string());
     let values = [
         (HAS_SEQUENCE_NUMBERS_KEY, Some("yes".to_owned())),
-        (HAS_CLIENT_RECORDS_KEY, Some("1".to_owned())),
-        (HISTORY_KEY, Some(String::new())),
+        (SUPPORTS_CLIENT_SYNC_KEY, Some("1".to_owned())),
+        (COVERAGE_HISTORY_KEY, Some(String::new())),
         (VERSION_KEY, Some(attributes.version.clone())),
         (CONFIG_DIGEST_KEY, Some(attributes.config_digest.clone())),
         (MODE_KEY, attributes.mode.map(|mode| mode.to_string())),
         (ADMIN_ADDRESS_KEY, attributes.admin.map(|it| it.to_string())),
-        (LISTENERS_KEY, Some(listen_value(&attributes.listen))),
+        (LISTENERS_KEY, Some(encode_listeners(&attributes.listen))),
         (FRAME_VERSION_KEY, frame_version),
-        (PRESENCE_KEY, Some(presence_value(attributes.presence))),
+        (PRESENCE_KEY, Some(encode_presence(attributes.presence))),
     ];
     let values = values.into_iter();
     let present = values.filter_map(|(key, value)| Some((key.to_owned(), value?)));
@@ -96,20 +96,20 @@ pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
     }
 }
 
-/// Decodes the [`CREDENTIALS_KEY`] value.
-pub(crate) fn read_credentials(value: &str) -> Option<String> {
+/// Decodes the [`CREDENTIALS_DIGEST_KEY`] value.
+pub(crate) fn parse_credentials_digest(value: &str) -> Option<String> {
     let is_valid = (1..=VALUE_BYTES_MAX).contains(&value.len());
     is_valid.then(|| value.to_owned())
 }
 
 /// Encodes the [`LISTENERS_KEY`] value, with at most as many addresses as peers accept.
-pub(crate) fn listen_value(addresses: &[SocketAddr]) -> String {
+pub(crate) fn encode_listeners(addresses: &[SocketAddr]) -> String {
     let addresses = addresses.iter().take(LISTENERS_MAX).map(SocketAddr::to_string);
     addresses.collect::<Vec<_>>().join(",")
 }
 
 /// Encodes the [`PRESENCE_KEY`] value.
-pub(crate) fn presence_value(presence: Presence) -> String {
+pub(crate) fn encode_presence(presence: Presence) -> String {
     match presence {
         Presence::Staying => "no",
         Presence::Leaving => "leaving",
@@ -119,16 +119,16 @@ pub(crate) fn presence_value(presence: Presence) -> String {
 }
 
 /// Encodes the [`READINESS_KEY`] value.
-pub(crate) fn ready_value(reasons: &[String]) -> String {
+pub(crate) fn encode_readiness(reasons: &[String]) -> String {
     match reasons {
         [] => "yes".to_owned(),
-        _ => reasons.join(REASON_SEPARATOR),
+        _ => reasons.join(UNREADY_REASON_SEPARATOR),
     }
 }
 
 /// Decodes the [`READINESS_KEY`] value. Returns `None` if it is too long.
 pub(crate) fn read_ready(value: &str) -> Option<Vec<String>> {
-    let parts = value.split(REASON_SEPARATOR);
+    let parts = value.split(UNREADY_REASON_SEPARATOR);
     let reasons = parts.filter(|reason| !matches!(*reason, "yes" | ""));
     (value.len() <= READINESS_BYTES_MAX).then(|| reasons.map(str::to_owned).collect())
 }
@@ -168,7 +168,7 @@ mod tests {
             vec!["learning".to_owned()],
             vec!["a".to_owned(), "b".to_owned()],
         ] {
-            assert_eq!(read_ready(&ready_value(&missing)), Some(missing));
+            assert_eq!(read_ready(&encode_readiness(&missing)), Some(missing));
         }
         assert_eq!(read_ready(&"x".repeat(READINESS_BYTES_MAX + 1)), None);
     }

@@ -69,7 +69,7 @@ impl GossipTransport {
     }
 
     /// Bounds the member list of `chitchat`. Until this is called, incoming messages are dropped.
-    pub(crate) fn limit_members(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
+    pub(crate) fn enable_member_limit(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
         self.chitchat.get_or_init(|| chitchat);
     }
 }
@@ -102,7 +102,7 @@ impl GossipSocket {
         // All other users of the lock run on this thread, and do not hold it across an await.
         let chitchat = self.chitchat.get()?.try_lock().ok()?;
         let members = chitchat.node_states();
-        let used_bytes = member_limit::digest_bytes(members.keys());
+        let used_bytes = member_limit::digest_size_bytes(members.keys());
         let removed = member_limit::remove_excess_members(bytes, used_bytes, |id| members.contains_key(id))?;
         let losses = self.counters.losses();
         losses.add(CapacityLoss::MemberIgnored, removed.into());
@@ -118,7 +118,7 @@ impl Socket for GossipSocket {
             return Ok(());
         }
         if has_changes(&message) {
-            self.handshake_filter.record_change(self.clock.monotonic());
+            self.handshake_filter.record_state_change(self.clock.monotonic());
         } else if let ChitchatMessage::SynAck { .. } | ChitchatMessage::Ack { .. } = message {
             self.receipts.record(to);
         }
@@ -146,7 +146,7 @@ impl Socket for GossipSocket {
                     _ => self.handshake_filter.record_reply(from, now),
                 }
                 if has_changes(&message) {
-                    self.handshake_filter.record_change(now);
+                    self.handshake_filter.record_state_change(now);
                 }
                 return Ok((from, message));
             }

@@ -12,7 +12,7 @@ pub(crate) struct DepartureReceipts(Arc<Mutex<Option<HashSet<SocketAddr>>>>);
 
 impl DepartureReceipts {
     /// Starts recording. Call it after the last change of this node's state.
-    pub(crate) fn start(&self) {
+    pub(crate) fn start_recording(&self) {
         *self.lock() = Some(HashSet::new());
     }
 
@@ -24,7 +24,7 @@ impl DepartureReceipts {
     }
 
     /// Returns whether there is a receipt from a peer that satisfies `is_eligible`.
-    pub(crate) fn any(&self, is_eligible: impl Fn(SocketAddr) -> bool) -> bool {
+    pub(crate) fn has_receipt_from(&self, is_eligible: impl Fn(SocketAddr) -> bool) -> bool {
         self.lock().iter().flatten().any(|peer| is_eligible(*peer))
     }
 

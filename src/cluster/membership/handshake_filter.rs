@@ -50,7 +50,7 @@ pub(crate) struct HandshakeFilter {
 #[derive(Debug, Default)]
 struct LastHandshake {
     seen_at: Duration,
-    syn_at: Option<Duration>,
+    syn_received_at: Option<Duration>,
 }
 
 impl HandshakeFilter {
@@ -65,16 +65,16 @@ impl HandshakeFilter {
 
     /// Records that `peer` has started a handshake.
     pub(crate) fn record_syn(&mut self, peer: SocketAddr, now: Duration) {
-        self.touch(peer, now).syn_at = Some(now);
+        self.mark_peer_seen(peer, now).syn_received_at = Some(now);
     }
 
     /// Records that `peer` has replied to a handshake.
     pub(crate) fn record_reply(&mut self, peer: SocketAddr, now: Duration) {
-        self.touch(peer, now);
+        self.mark_peer_seen(peer, now);
     }
 
     /// Records that a handshake carried a state change, which other nodes may still lack.
-    pub(crate) fn record_change(&mut self, now: Duration) {
+    pub(crate) fn record_state_change(&mut self, now: Duration) {
         self.state_changed_at = now;
     }
 
@@ -84,14 +84,14 @@ impl HandshakeFilter {
         let bypassed_at = self.bypass.activated_at();
         let is_idle = age(self.state_changed_at.max(bypassed_at)) >= self.gossip_interval * ROUNDS_UNTIL_IDLE;
         let is_fresh = |last: &LastHandshake| {
-            last.syn_at.is_some_and(|begun| age(begun) < self.gossip_interval)
+            last.syn_received_at.is_some_and(|begun| age(begun) < self.gossip_interval)
                 // The last handshake will still be recent in the next round.
                 || is_idle && age(last.seen_at) + self.gossip_interval <= IDLE_HANDSHAKE_INTERVAL
         };
         age(bypassed_at) <= BYPASS_DURATION || !self.peers.get(&peer).is_some_and(is_fresh)
     }
 
-    fn touch(&mut self, peer: SocketAddr, now: Duration) -> &mut LastHandshake {
+    fn mark_peer_seen(&mut self, peer: SocketAddr, now: Duration) -> &mut LastHandshake {
         let fresh_for = self.gossip_interval.max(IDLE_HANDSHAKE_INTERVAL);
         self.peers
             .retain(|_, last| now.saturating_sub(last.seen_at) < fresh_for);
@@ -144,7 +144,7 @@ mod tests {
             [10, 2, 2]
         );
         assert_eq!(begun_in(&mut handshakes, 6, false), 10);
-        handshakes.record_change(at(7_000));
+        handshakes.record_state_change(at(7_000));
         assert_eq!(
             [7, 9, 10].map(|second| begun_in(&mut handshakes, second, true)),
             [10, 10, 2]

@@ -10,15 +10,17 @@ use crate::transport::fragment::MESSAGE_BYTES_MAX;
 /// The maximum size of a digest. The rest of a message is reserved for its header, and the cluster ID or a small delta.
 const DIGEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX - 1_024;
 /// The size of a digest entry without its ID: a heartbeat and two versions.
-const ENTRY_FIXED_BYTES: usize = 24;
+const DIGEST_ENTRY_FIXED_BYTES: usize = 24;
 /// The magic number and protocol version of chitchat, which the message type follows.
-const MAGIC: [u8; 3] = [0x53, 0xb0, 0];
-const SYN: u8 = 0;
-const SYN_ACK: u8 = 1;
+const CHITCHAT_MESSAGE_PREFIX: [u8; 3] = [0x53, 0xb0, 0];
+const SYN_MESSAGE_TAG: u8 = 0;
+const SYN_ACK_MESSAGE_TAG: u8 = 1;
 
 /// Returns the size of the digest that lists `members`.
-pub(crate) fn digest_bytes<'a>(members: impl Iterator<Item = &'a ChitchatId>) -> usize {
-    members.map(|id| id.serialized_len() + ENTRY_FIXED_BYTES).sum()
+pub(crate) fn digest_size_bytes<'a>(members: impl Iterator<Item = &'a ChitchatId>) -> usize {
+    members
+        .map(|id| id.serialized_len() + DIGEST_ENTRY_FIXED_BYTES)
+        .sum()
 }
 
 /// Removes from the digest in `message` the unknown members that do not fit, given the `used_bytes` of the known members.
@@ -29,8 +31,8 @@ pub(crate) fn remove_excess_members(
     is_known: impl Fn(&ChitchatId) -> bool,
 ) -> Option<u16> {
     let mut remaining = DIGEST_BYTES_MAX.saturating_sub(used_bytes);
-    let (&kind, mut rest) = message.strip_prefix(&MAGIC)?.split_first()?;
-    if message.len() <= remaining || !matches!(kind, SYN | SYN_ACK) {
+    let (&kind, mut rest) = message.strip_prefix(&CHITCHAT_MESSAGE_PREFIX)?.split_first()?;
+    if message.len() <= remaining || !matches!(kind, SYN_MESSAGE_TAG | SYN_ACK_MESSAGE_TAG) {
         return Some(0);
     }
     let listed = u16::deserialize(&mut rest).ok()?;
@@ -38,7 +40,7 @@ pub(crate) fn remove_excess_members(
     for _ in 0..listed {
         let start = rest;
         let id = ChitchatId::deserialize(&mut rest).ok()?;
-        rest = rest.get(ENTRY_FIXED_BYTES..)?;
+        rest = rest.get(DIGEST_ENTRY_FIXED_BYTES..)?;
         let entry = start.get(..start.len() - rest.len())?;
         let added_bytes = if is_known(&id) { 0 } else { entry.len() };
         if added_bytes <= remaining {
@@ -49,7 +51,7 @@ pub(crate) fn remove_excess_members(
         }
     }
     let count = (listed - removed).serialize_to_vec();
-    *message = [&MAGIC[..], &[kind], &count, &entries, rest].concat();
+    *message = [&CHITCHAT_MESSAGE_PREFIX[..], &[kind], &count, &entries, rest].concat();
     Some(removed)
 }
 
@@ -67,17 +69,17 @@ pub(crate) mod tests {
     /// An address with which a member takes 87 bytes of a digest.
     const IPV6: SocketAddr = SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::LOCALHOST), 9);
 
-    fn member(address: SocketAddr, number: u16) -> ChitchatId {
+    fn test_chitchat_id(address: SocketAddr, number: u16) -> ChitchatId {
         let name = format!("shop-gateway-weir-7d9f8c6b5d-{number:05}");
         ChitchatId::new(name, 1, address)
     }
 
     /// Returns the first message of a handshake of the cluster `weir`.
-    pub(crate) fn syn(address: SocketAddr, members: Range<u16>) -> Vec<u8> {
-        let mut message = [&MAGIC[..], &[SYN]].concat();
+    pub(crate) fn encode_test_syn(address: SocketAddr, members: Range<u16>) -> Vec<u8> {
+        let mut message = [&CHITCHAT_MESSAGE_PREFIX[..], &[SYN_MESSAGE_TAG]].concat();
         (members.end - members.start).serialize(&mut message);
         for number in members {
-            member(address, number).serialize(&mut message);
+            test_chitchat_id(address, number).serialize(&mut message);
             message.extend([1_u64, 0, 0].into_iter().flat_map(u64::to_le_bytes));
         }
         "weir".to_owned().serialize(&mut message);
@@ -87,15 +89,17 @@ pub(crate) mod tests {
     #[test]
     fn members_are_accepted_until_the_digest_is_full_and_known_ones_always() {
         let fitting = u16::try_from(DIGEST_BYTES_MAX / 87).unwrap();
-        let known: BTreeSet<_> = (0..fitting - 1).map(|number| member(IPV6, number)).collect();
-        let used = digest_bytes(known.iter());
+        let known: BTreeSet<_> = (0..fitting - 1)
+            .map(|number| test_chitchat_id(IPV6, number))
+            .collect();
+        let used = digest_size_bytes(known.iter());
         for (listed, removed) in [(fitting, 0), (fitting + 1, 1), (fitting + 9, 9)] {
-            let mut message = syn(IPV6, 0..listed);
+            let mut message = encode_test_syn(IPV6, 0..listed);
             assert_eq!(
                 remove_excess_members(&mut message, used, |id| known.contains(id)),
                 Some(removed)
             );
-            assert_eq!(message, syn(IPV6, 0..fitting));
+            assert_eq!(message, encode_test_syn(IPV6, 0..fitting));
             assert_eq!(
                 ChitchatMessage::deserialize(&mut &*message)
                     .unwrap()
@@ -108,7 +112,7 @@ pub(crate) mod tests {
     proptest! {
         #[test]
         fn a_damaged_digest_never_panics(at in 0..270_usize, byte: u8, length in 0..280_usize) {
-            let mut message = syn(IPV6, 0..3);
+            let mut message = encode_test_syn(IPV6, 0..3);
             message[at] = byte;
             message.truncate(length);
             let removed = remove_excess_members(&mut message, DIGEST_BYTES_MAX, |_| false);

@@ -37,7 +37,7 @@ pub(super) fn live_values<T>(
 /// Returns the history of each known gateway that has published one, or `None` if its version has none.
 pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
     let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
-        let history = state.get(attributes::HISTORY_KEY);
+        let history = state.get(attributes::COVERAGE_HISTORY_KEY);
         // Only gateways have an admin address, and they publish it after the history.
         let is_listed = history.map_or(state.get(attributes::ADMIN_ADDRESS_KEY).is_some(), |text| {
             !text.is_empty()
@@ -75,15 +75,15 @@ fn read_member(
     let attributes = Attributes {
         roster: records.roster(&replica, versioned(attributes::ROSTER_KEY)),
         estate: records.handoff(&replica, versioned(attributes::HANDOFF_KEY)),
-        limits: records.limits(&replica, versioned(attributes::LIMITS_KEY)),
+        limits: records.limit_changes(&replica, versioned(attributes::LIMIT_CHANGES_KEY)),
         ..attributes::from_key_values(|key| state.get(key))
     };
     Some(MemberReport {
         replica,
         address: id.gossip_advertise_addr,
-        live,
+        is_live: live,
         // Keys arrive in the order of publication, so a node whose version is known would have sent its sequencing key too.
-        is_unnumbered: state.get(attributes::VERSION_KEY).is_some()
+        lacks_sequence_numbers: state.get(attributes::VERSION_KEY).is_some()
             && state.get(attributes::HAS_SEQUENCE_NUMBERS_KEY).is_none(),
         attributes,
     })

@@ -18,7 +18,7 @@ pub(crate) type VersionedValue<'a> = Option<(u64, &'a str)>;
 pub(crate) struct PeerRecords {
     rosters: BTreeMap<ReplicaId, CachedRecord<RosterRecord>>,
     handoffs: BTreeMap<ReplicaId, CachedRecord<HandoffRecord>>,
-    limits: BTreeMap<ReplicaId, CachedRecord<LimitChanges>>,
+    limit_changes: BTreeMap<ReplicaId, CachedRecord<LimitChanges>>,
     malformed_count: u64,
 }
 
@@ -51,20 +51,26 @@ impl PeerRecords {
     }
 
     /// Like [`PeerRecords::roster`], for runtime limit overrides.
-    pub(crate) fn limits(
+    pub(crate) fn limit_changes(
         &mut self,
         owner: &ReplicaId,
         value: VersionedValue<'_>,
     ) -> Option<Arc<LimitChanges>> {
         let parse = LimitChanges::from_text;
-        get_or_parse(&mut self.limits, owner, value, parse, &mut self.malformed_count)
+        get_or_parse(
+            &mut self.limit_changes,
+            owner,
+            value,
+            parse,
+            &mut self.malformed_count,
+        )
     }
 
     /// Removes the records of all replicas that are not `known`.
     pub(crate) fn retain(&mut self, known: impl Fn(&ReplicaId) -> bool) {
         self.rosters.retain(|replica, _| known(replica));
         self.handoffs.retain(|replica, _| known(replica));
-        self.limits.retain(|replica, _| known(replica));
+        self.limit_changes.retain(|replica, _| known(replica));
     }
 
     /// Returns the number of malformed values since startup.

@@ -20,10 +20,10 @@ use weir_core::membership::{
     Presence,
 };
 use weir_core::replica::{NodeId, ReplicaId};
-use weir_core::{SyncMode, UnixMillis, Windows};
+use weir_core::{SyncMode, UnixMillis, WindowLimits};
 use weir_telemetry::log::{debug, error, info, warn};
 
-use super::attributes::{self, CREDENTIALS_KEY, HANDOFF_KEY, LIMITS_KEY, MODE_KEY, ROSTER_KEY};
+use super::attributes::{self, CREDENTIALS_DIGEST_KEY, HANDOFF_KEY, LIMIT_CHANGES_KEY, MODE_KEY, ROSTER_KEY};
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::FilterBypass;
@@ -40,12 +40,12 @@ const DEAD_NODE_GRACE: Duration = Duration::from_secs(30);
 /// The minimum number of gossip rounds without a heartbeat that failure detection tolerates.
 const MISSED_HEARTBEATS_MIN: u32 = 8;
 /// The number of samples that the initial heartbeat interval counts as in chitchat's failure detector.
-const INITIAL_INTERVAL_WEIGHT: usize = 5;
+const INITIAL_HEARTBEAT_SAMPLE_COUNT: usize = 5;
 /// The minimum time without a heartbeat that failure detection tolerates. A throttled or paused process recovers within it.
 /// Declaring it dead would cost accuracy, while keeping a dead peer costs only a few datagrams.
 const FAILURE_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 /// The interval at which time-dependent state is refreshed.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+const VIEW_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of peers that are sent an urgent change before the next round. They spread it further.
 const URGENT_FANOUT_MAX: usize = 32;
 /// The time between the handshakes of a departing node: several round trips on a local network.
@@ -58,16 +58,16 @@ pub(crate) enum MembershipCommand {
     /// Override the windows of a rule in the whole cluster, optionally until a deadline, or remove the override.
     SetLimits(
         String,
-        Option<Windows>,
+        Option<WindowLimits>,
         Option<UnixMillis>,
         oneshot::Sender<Result<(), ChangeError>>,
     ),
     /// Start a handshake with the node at this address.
-    Handshake(SocketAddr),
+    StartHandshake(SocketAddr),
     /// Publish a value under a key of [`attributes`], and gossip it immediately.
-    Publish(&'static str, String),
+    PublishAttribute(&'static str, String),
     /// Return the history of each known gateway that has published one, or `None` if its version has none.
-    Histories(oneshot::Sender<Vec<(ReplicaId, Option<String>)>>),
+    GetHistories(oneshot::Sender<Vec<(ReplicaId, Option<String>)>>),
     /// Announce that this node is about to leave.
     MarkLeaving(oneshot::Sender<()>),
     /// Announce the departure, wait up to this long for a peer to receive it, and stop. Replies when done.
@@ -94,12 +94,12 @@ pub(crate) struct Membership {
     flusher: Flusher,
     clock: Clock,
     filter_bypass: FilterBypass,
-    receipts: DepartureReceipts,
+    departure_receipts: DepartureReceipts,
     /// The sync mode that this node publishes.
     announced_mode: ModeAnnouncement,
-    records: PeerRecords,
+    peer_records: PeerRecords,
     /// The round-robin counter that selects the next missing node to probe.
-    probe_index: usize,
+    missing_node_cursor: usize,
     state_changed: Arc<Notify>,
     // Unsubscribe when dropped.
     _listeners: [ListenerHandle; 4],
@@ -111,7 +111,7 @@ pub(crate) struct MembershipChannels {
     pub(crate) limits: watch::Sender<Arc<LimitChanges>>,
     pub(crate) view: watch::Sender<Arc<ClusterView>>,
     pub(crate) legacy_replicas: LegacyReplicas,
-    pub(crate) problems: watch::Sender<BTreeMap<ReplicaId, String>>,
+    pub(crate) problems_by_replica: watch::Sender<BTreeMap<ReplicaId, String>>,
     pub(crate) credential_digests: watch::Sender<BTreeMap<ReplicaId, String>>,
     pub(crate) commands: mpsc::Receiver<MembershipCommand>,
 }
@@ -134,12 +134,12 @@ impl Membership {
         let published = attributes::to_key_values(&config.attributes);
         let spawned = spawn_chitchat(chitchat_config(&config), published, &transport).await;
         let handle = spawned.map_err(MembershipStopped)?;
-        transport.limit_members(handle.chitchat());
+        transport.enable_member_limit(handle.chitchat());
         let changed = Arc::new(Notify::new());
         let wake = Arc::clone(&changed);
         let subscribe = |chitchat: &mut Chitchat| {
             // Changes of these keys must not wait for the next periodic refresh.
-            [MODE_KEY, ROSTER_KEY, HANDOFF_KEY, LIMITS_KEY].map(|key| {
+            [MODE_KEY, ROSTER_KEY, HANDOFF_KEY, LIMIT_CHANGES_KEY].map(|key| {
                 let wake = Arc::clone(&wake);
                 chitchat.subscribe_event(key, move |_| wake.notify_one())
             })
@@ -157,9 +157,9 @@ impl Membership {
             flusher,
             clock,
             filter_bypass: bypass,
-            receipts: transport.receipts.clone(),
-            records: PeerRecords::default(),
-            probe_index: 0,
+            departure_receipts: transport.receipts.clone(),
+            peer_records: PeerRecords::default(),
+            missing_node_cursor: 0,
             state_changed: changed,
             _listeners,
         };
@@ -177,7 +177,7 @@ impl Membership {
     /// Handles commands and membership changes until this node has departed.
     pub(crate) async fn run(mut self) -> Result<(), MembershipStopped> {
         let mut live_nodes = self.chitchat.with_chitchat(|it| it.live_nodes_watcher()).await;
-        let mut interval = tokio::time::interval(REFRESH_INTERVAL);
+        let mut interval = tokio::time::interval(VIEW_REFRESH_INTERVAL);
         let stopped = self.chitchat.termination_watcher();
         tokio::pin!(stopped);
         loop {
@@ -197,7 +197,7 @@ impl Membership {
                 _ = interval.tick() => self.probe_missing_node(),
             }
             live_nodes.mark_unchanged();
-            self.refresh().await;
+            self.refresh_view().await;
         }
     }
 
@@ -211,20 +211,20 @@ impl Membership {
             MembershipCommand::SetLimits(rule, windows, until, reply) => {
                 let _ = reply.send(self.set_limits(&rule, windows, until).await);
             }
-            MembershipCommand::Handshake(address) => {
+            MembershipCommand::StartHandshake(address) => {
                 self.filter_bypass.activate(self.clock.monotonic());
                 self.start_handshake(address);
             }
-            MembershipCommand::Publish(key, value) => {
-                self.publish(key, value).await;
+            MembershipCommand::PublishAttribute(key, value) => {
+                self.publish_attribute(key, value).await;
                 self.gossip_now();
             }
-            MembershipCommand::Histories(reply) => {
+            MembershipCommand::GetHistories(reply) => {
                 let _ = reply.send(self.chitchat.with_chitchat(|it| histories(it)).await);
             }
             MembershipCommand::MarkLeaving(reply) => {
-                let leaving = attributes::presence_value(Presence::Leaving);
-                self.publish(attributes::PRESENCE_KEY, leaving).await;
+                let leaving = attributes::encode_presence(Presence::Leaving);
+                self.publish_attribute(attributes::PRESENCE_KEY, leaving).await;
                 self.gossip_now();
                 let _ = reply.send(());
             }
@@ -233,16 +233,20 @@ impl Membership {
         }
     }
 
-    async fn refresh(&mut self) {
-        let records = &mut self.records;
+    async fn refresh_view(&mut self) {
+        let records = &mut self.peer_records;
         let read = |chitchat: &mut Chitchat| {
             let bounded =
                 |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
             let problems = live_values(chitchat, attributes::PROBLEMS_KEY, bounded);
-            self.channels.problems.send_replace(problems);
-            let digests = live_values(chitchat, CREDENTIALS_KEY, attributes::read_credentials);
+            self.channels.problems_by_replica.send_replace(problems);
+            let digests = live_values(
+                chitchat,
+                CREDENTIALS_DIGEST_KEY,
+                attributes::parse_credentials_digest,
+            );
             self.channels.credential_digests.send_replace(digests);
-            let current = live_values(chitchat, attributes::HAS_CLIENT_RECORDS_KEY, |_| Some(()));
+            let current = live_values(chitchat, attributes::SUPPORTS_CLIENT_SYNC_KEY, |_| Some(()));
             let all = live_values(chitchat, attributes::VERSION_KEY, |_| Some(())).into_keys();
             let legacy = all.filter(|replica| !current.contains_key(replica));
             self.channels.legacy_replicas.store(Arc::new(legacy.collect()));
@@ -251,9 +255,9 @@ impl Membership {
             (members, unready)
         };
         let (sightings, unready) = self.chitchat.with_chitchat(read).await;
-        let mut view = self.table.view(sightings, self.clock.monotonic());
+        let mut view = self.table.build_cluster_view(sightings, self.clock.monotonic());
         view.lacking = unready;
-        view.malformed_records = self.records.malformed_count();
+        view.malformed_records = self.peer_records.malformed_count();
         if let Some(received) = view.mode
             && received.version > 0
             && received.supersedes(*self.channels.mode.borrow())
@@ -272,7 +276,7 @@ impl Membership {
         // Before the view is published, so that a joining node has the limits of its peers before it becomes ready.
         self.merge_limits(&view).await;
         let previous = Arc::clone(&self.channels.view.borrow());
-        log_changes(&previous, &view);
+        log_view_changes(&previous, &view);
         if previous.replicas != view.replicas {
             self.limiter.set_replicas(view.replicas);
         }
@@ -299,7 +303,7 @@ impl Membership {
     async fn set_limits(
         &mut self,
         rule: &str,
-        windows: Option<Windows>,
+        windows: Option<WindowLimits>,
         until: Option<UnixMillis>,
     ) -> Result<(), ChangeError> {
         let mut changes = LimitChanges::clone(&self.channels.limits.borrow());
@@ -334,9 +338,9 @@ impl Membership {
             let windows = change.windows.as_ref();
             let windows = windows.map(|windows| windows.iter().map(ToString::to_string).collect::<Vec<_>>());
             let windows = windows.map_or_else(|| "as configured".to_owned(), |windows| windows.join(", "));
-            info!(%rule, %windows, by = %change.by, version = change.count(), "runtime changes updated");
+            info!(%rule, %windows, by = %change.by, version = change.change_count(), "runtime changes updated");
         }
-        self.publish(LIMITS_KEY, changes.to_text()).await;
+        self.publish_attribute(LIMIT_CHANGES_KEY, changes.to_text()).await;
         drop(self.flusher.request());
     }
 
@@ -344,12 +348,13 @@ impl Membership {
     async fn apply_mode(&mut self, mode: ModeVersion) {
         let now = || self.clock.now().wall;
         self.announced_mode = self.announced_mode.adopt(mode, &self.limiter, now);
-        self.publish(MODE_KEY, self.announced_mode.to_string()).await;
+        self.publish_attribute(MODE_KEY, self.announced_mode.to_string())
+            .await;
         self.channels.mode.send_replace(mode);
         drop(self.flusher.request());
     }
 
-    async fn publish(&self, key: &str, value: String) {
+    async fn publish_attribute(&self, key: &str, value: String) {
         let set = |chitchat: &mut Chitchat| chitchat.self_node_state().set(key, &value);
         self.chitchat.with_chitchat(set).await;
         self.filter_bypass.activate(self.clock.monotonic());
@@ -369,8 +374,8 @@ impl Membership {
     /// before it heals.
     fn probe_missing_node(&mut self) {
         let missing: Vec<SocketAddr> = self.channels.view.borrow().missing().collect();
-        self.probe_index = self.probe_index.wrapping_add(1);
-        if let Some(next) = self.probe_index.checked_rem(missing.len()) {
+        self.missing_node_cursor = self.missing_node_cursor.wrapping_add(1);
+        if let Some(next) = self.missing_node_cursor.checked_rem(missing.len()) {
             self.start_handshake(missing[next]);
         }
     }
@@ -384,14 +389,14 @@ impl Membership {
     /// Announces the departure, waits up to `wait_max` for a receipt, and stops chitchat. Peers report a node as unreachable
     /// unless they learn that it has left. One peer is enough, because it informs the others.
     async fn depart(&mut self, wait_max: Duration) {
-        let left = attributes::presence_value(Presence::Left);
-        self.publish(attributes::PRESENCE_KEY, left).await;
-        self.receipts.start();
+        let left = attributes::encode_presence(Presence::Left);
+        self.publish_attribute(attributes::PRESENCE_KEY, left).await;
+        self.departure_receipts.start_recording();
         let deadline = self.clock.monotonic().saturating_add(wait_max);
         while !self.channels.view.borrow().peers.is_empty() {
             self.gossip_now();
             tokio::time::sleep(DEPARTURE_RETRY_INTERVAL).await;
-            self.refresh().await;
+            self.refresh_view().await;
             if self.is_departure_known() || self.clock.monotonic() >= deadline {
                 break;
             }
@@ -413,7 +418,7 @@ impl Membership {
             let mut members = members.filter(|member| member.address == address).peekable();
             members.peek().is_none() || members.any(Member::is_staying_peer)
         };
-        !view.members.iter().any(Member::is_staying_peer) || self.receipts.any(stays)
+        !view.members.iter().any(Member::is_staying_peer) || self.departure_receipts.has_receipt_from(stays)
     }
 }
 
@@ -432,7 +437,7 @@ fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
             // interval alone would be five times as long in an idle cluster.
             phi_threshold: 2.0,
             initial_interval: silence,
-            sampling_window_size: INITIAL_INTERVAL_WEIGHT,
+            sampling_window_size: INITIAL_HEARTBEAT_SAMPLE_COUNT,
             dead_node_grace_period: DEAD_NODE_GRACE,
             ..FailureDetectorConfig::default()
         },
@@ -442,7 +447,7 @@ fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
     }
 }
 
-fn log_changes(previous: &ClusterView, view: &ClusterView) {
+fn log_view_changes(previous: &ClusterView, view: &ClusterView) {
     for (replica, address) in &view.peers {
         if !previous.peers.iter().any(|(known, _)| known == replica) {
             info!(%replica, %address, "peer joined");

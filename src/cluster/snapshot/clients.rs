@@ -19,8 +19,8 @@ use weir_core::decide::Limiter;
 use super::file::{SignedFile, remove_if_present};
 use super::{SnapshotError, SnapshotStore, format};
 
-const CLIENTS_SUFFIX: &str = ".clients";
-const CHANGES_SUFFIX: &str = ".changes";
+const CLIENTS_FILE_SUFFIX: &str = ".clients";
+const CHANGES_FILE_SUFFIX: &str = ".changes";
 const MAGIC: &[u8; 15] = b"weir clients 1\n";
 /// The maximum size of a batch that is read: twice the size of those that are written.
 const BATCH_BYTES_MAX: usize = 32 << 10;
@@ -30,66 +30,66 @@ const CHANGES_PER_FILE_MAX: u64 = 1_000;
 
 /// The [`override_versions`](weir_core::clients::Clients::override_versions) that are on disk.
 #[derive(Default)]
-pub(super) struct SavedVersions {
+pub(super) struct SavedOverrideVersions {
     in_clients_file: [u64; 2],
     in_changes_file: [u64; 2],
 }
 
 impl SnapshotStore {
     /// Writes all records of `limiter`. Blocks.
-    pub(super) fn write_clients(&self, limiter: &Limiter) -> io::Result<()> {
+    pub(super) fn write_client_overrides(&self, limiter: &Limiter) -> io::Result<()> {
         let mut saved = self.saved_versions.lock().unwrap_or_else(PoisonError::into_inner);
         let versions = limiter.clients().override_versions();
-        self.write_records(CLIENTS_SUFFIX, limiter, &[0; 3])?;
+        self.write_override_records(CLIENTS_FILE_SUFFIX, limiter, &[0; 3])?;
         (saved.in_clients_file, saved.in_changes_file) = (versions, versions);
-        self.write_records(CHANGES_SUFFIX, limiter, &versions)
+        self.write_override_records(CHANGES_FILE_SUFFIX, limiter, &versions)
     }
 
     /// Writes the limits and bans that are not on disk yet. Blocks.
-    pub(crate) fn save_changes(&self, limiter: &Limiter) -> io::Result<()> {
+    pub(crate) fn write_unsaved_overrides(&self, limiter: &Limiter) -> io::Result<()> {
         self.check_writable()?;
         let mut saved = self.saved_versions.lock().unwrap_or_else(PoisonError::into_inner);
         let versions = limiter.clients().override_versions();
         if versions.iter().sum::<u64>() > saved.in_clients_file.iter().sum::<u64>() + CHANGES_PER_FILE_MAX {
             drop(saved);
-            return self.write_clients(limiter);
+            return self.write_client_overrides(limiter);
         }
         if versions != saved.in_changes_file {
-            self.write_records(CHANGES_SUFFIX, limiter, &saved.in_clients_file)?;
+            self.write_override_records(CHANGES_FILE_SUFFIX, limiter, &saved.in_clients_file)?;
             saved.in_changes_file = versions;
         }
         Ok(())
     }
 
     /// Merges the records in the files. Blocks.
-    pub(crate) fn restore_clients(&self, limiter: &Limiter, now: UnixMillis) {
-        for suffix in [CLIENTS_SUFFIX, CHANGES_SUFFIX] {
-            self.load(suffix, |file| read(file, limiter, now));
+    pub(crate) fn restore_client_overrides(&self, limiter: &Limiter, now: UnixMillis) {
+        for suffix in [CLIENTS_FILE_SUFFIX, CHANGES_FILE_SUFFIX] {
+            self.load(suffix, |file| restore_overrides_from_file(file, limiter, now));
         }
     }
 
     /// Replaces the file with `suffix` by the records that are newer than the versions in `after`. Removes it if there are
     /// none.
-    fn write_records(&self, suffix: &str, limiter: &Limiter, after: &[u64]) -> io::Result<()> {
+    fn write_override_records(&self, suffix: &str, limiter: &Limiter, after: &[u64]) -> io::Result<()> {
         let target = self.file.with_suffix(suffix);
         let mut draft: Option<SignedFile> = None;
-        limiter.clients().export_after(after, |stream, records| {
+        limiter.clients().export_records_after(after, |stream, records| {
             let draft = match &mut draft {
                 Some(draft) => draft,
                 none => {
                     let draft = none.insert(target.create_signed()?);
-                    draft.put(MAGIC)?;
+                    draft.write_bytes(MAGIC)?;
                     draft
                 }
             };
             let length = u32::try_from(records.len() + 1).map_err(io::Error::other)?;
-            draft.put(&length.to_le_bytes())?;
-            draft.put(&[stream])?;
-            draft.put(records)
+            draft.write_bytes(&length.to_le_bytes())?;
+            draft.write_bytes(&[stream])?;
+            draft.write_bytes(records)
         })?;
         match draft {
             Some(mut draft) => {
-                draft.put(&0_u32.to_le_bytes())?;
+                draft.write_bytes(&0_u32.to_le_bytes())?;
                 draft.commit()
             }
             None => remove_if_present(target.path()),
@@ -97,7 +97,7 @@ impl SnapshotStore {
     }
 }
 
-fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotError> {
+fn restore_overrides_from_file(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotError> {
     let (mut file, mut magic) = (BufReader::new(file), [0; MAGIC.len()]);
     file.read_exact(&mut magic)?;
     if magic != *MAGIC {
@@ -106,7 +106,7 @@ fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotEr
     while let Some((stream, records)) =
         format::read_length_prefixed(&mut file, BATCH_BYTES_MAX)?.split_first()
     {
-        if !limiter.clients().restore(*stream, records, now) {
+        if !limiter.clients().restore_records(*stream, records, now) {
             return Err(SnapshotError::Malformed("failed to decode a record"));
         }
     }
@@ -120,7 +120,7 @@ mod tests {
     use rand::rngs::StdRng;
     use rand::{Rng as _, SeedableRng as _};
     use weir_core::clients::{ClientId, Override, OverrideKind};
-    use weir_core::{KeyHash, RuleId, SendThresholds, SyncMode};
+    use weir_core::{GossipSendThresholds, KeyHash, RuleId, SyncMode};
 
     use super::*;
     use crate::snapshot::SnapshotFile;
@@ -135,8 +135,13 @@ mod tests {
                 "a".parse().unwrap(),
                 &[1; 16],
             ));
-            let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, SendThresholds::default(), 1024);
-            store.restore_clients(&limiter, NOW);
+            let limiter = Limiter::new(
+                Vec::new(),
+                SyncMode::Gossip,
+                GossipSendThresholds::default(),
+                1024,
+            );
+            store.restore_client_overrides(&limiter, NOW);
             (store, limiter)
         };
         let (mut random, mut banned) = (StdRng::seed_from_u64(1), BTreeSet::new());
@@ -148,7 +153,7 @@ mod tests {
                 let until = if is_ban { Override::FOREVER } else { UnixMillis(0) };
                 limiter
                     .clients()
-                    .write(OverrideKind::Ban, client, Vec::new(), until, NOW)
+                    .set_override(OverrideKind::Ban, client, Vec::new(), until, NOW)
                     .unwrap();
                 match is_ban {
                     true => banned.insert(key),
@@ -156,8 +161,8 @@ mod tests {
                 };
             }
             match random.random_bool(0.2) {
-                true => store.write_clients(&limiter).unwrap(),
-                false => store.save_changes(&limiter).unwrap(),
+                true => store.write_client_overrides(&limiter).unwrap(),
+                false => store.write_unsaved_overrides(&limiter).unwrap(),
             }
             let (restarted, mut restored) = (start(), BTreeSet::new());
             restarted.1.clients().for_each(OverrideKind::Ban, NOW, |ban| {

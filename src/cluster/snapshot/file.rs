@@ -29,7 +29,7 @@ pub struct SnapshotFile {
 pub struct SnapshotDraft {
     target: SnapshotFile,
     writer: Writer<BufWriter<File>>,
-    rows: u64,
+    row_count: u64,
     is_full: bool,
 }
 
@@ -118,7 +118,7 @@ impl SnapshotFile {
         Ok(SnapshotDraft {
             target: self.clone(),
             writer,
-            rows: 0,
+            row_count: 0,
             is_full: false,
         })
     }
@@ -150,7 +150,7 @@ impl SnapshotFile {
         })
     }
 
-    /// Creates the temporary file that [`SnapshotFile::replace_with`] moves into place.
+    /// Creates the temporary file that [`SnapshotFile::commit_temp_file`] moves into place.
     fn create_temp(&self) -> io::Result<File> {
         let path = self.temp_path();
         remove_if_present(&path)?;
@@ -160,7 +160,7 @@ impl SnapshotFile {
     }
 
     /// Syncs the temporary file, and renames it.
-    fn replace_with(&self, mut draft: BufWriter<File>) -> io::Result<()> {
+    fn commit_temp_file(&self, mut draft: BufWriter<File>) -> io::Result<()> {
         draft.flush()?;
         draft.get_ref().sync_all()?;
         fs::rename(self.temp_path(), &self.path)?;
@@ -200,12 +200,12 @@ impl SnapshotDraft {
     /// # Errors
     /// The write failed.
     pub fn add(&mut self, rows: Vec<DeltaRow>) -> io::Result<()> {
-        if self.writer.bytes >= FILE_BYTES_MAX {
+        if self.writer.bytes_written >= FILE_BYTES_MAX {
             self.is_full |= !rows.is_empty();
             return Ok(());
         }
-        self.rows += rows.len() as u64;
-        self.writer.add(rows)
+        self.row_count += rows.len() as u64;
+        self.writer.write_rows(rows)
     }
 
     /// Syncs the snapshot to disk, and atomically replaces the previous one.
@@ -214,17 +214,17 @@ impl SnapshotDraft {
     /// The write failed; the previous snapshot remains.
     pub fn commit(self) -> io::Result<WriteSummary> {
         let written = WriteSummary {
-            rows: self.rows,
-            bytes: self.writer.bytes,
+            rows: self.row_count,
+            bytes: self.writer.bytes_written,
             is_full: self.is_full,
         };
-        self.target.replace_with(self.writer.finish()?)?;
+        self.target.commit_temp_file(self.writer.finish()?)?;
         Ok(written)
     }
 }
 
 impl SignedFile {
-    pub(super) fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(super) fn write_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.checksum.update(bytes);
         self.file.write_all(bytes)
     }
@@ -232,7 +232,7 @@ impl SignedFile {
     /// Adds the checksum, and replaces the previous file.
     pub(super) fn commit(mut self) -> io::Result<()> {
         self.file.write_all(self.checksum.sign().as_ref())?;
-        self.target.replace_with(self.file)
+        self.target.commit_temp_file(self.file)
     }
 }
 
@@ -257,7 +257,7 @@ mod tests {
 
     use super::*;
 
-    fn head(written_at: u64) -> SnapshotHeader {
+    fn header_written_at(written_at: u64) -> SnapshotHeader {
         SnapshotHeader {
             written_at: UnixMillis(written_at),
             limits: String::new(),
@@ -276,8 +276,8 @@ mod tests {
         };
         assert!(place(1).open().unwrap().is_none());
         let write = |at, rows| {
-            let mut draft = place(1).draft(&head(at)).unwrap();
-            draft.add(format::tests::rows(rows)).unwrap();
+            let mut draft = place(1).draft(&header_written_at(at)).unwrap();
+            draft.add(format::tests::sample_rows(rows)).unwrap();
             draft
         };
         assert_eq!(write(1, 200).commit().unwrap().rows, 200);
@@ -303,7 +303,7 @@ mod tests {
         }
         assert!(matches!(at(".").open(), Err(SnapshotError::Strange)));
         let nowhere = at("no/folder");
-        assert!(nowhere.draft(&head(1)).is_err() && nowhere.check_directory().is_err());
+        assert!(nowhere.draft(&header_written_at(1)).is_err() && nowhere.check_directory().is_err());
         at("empty").check_directory().unwrap();
         at("empty").probe_write().unwrap();
         nowhere.probe_write().unwrap_err();

@@ -23,7 +23,7 @@ const MAGIC: &[u8; 16] = b"weir snapshot 1\n";
 /// Bytes of the checksum.
 pub(super) const CHECKSUM_BYTES: usize = 32;
 /// The maximum size of the serialized limit overrides, the same as in gossip.
-const LIMITS_BYTES_MAX: usize = 32 << 10;
+const LIMIT_CHANGES_BYTES_MAX: usize = 32 << 10;
 /// The maximum number of rows per frame. A row takes up to 400 bytes, plus 100 if it starts a new group.
 const FRAME_ROWS_MAX: usize = 128;
 
@@ -45,9 +45,9 @@ pub(super) fn checksum_key(identity_key: &[u8; 16]) -> hmac::Key {
 pub(super) struct Writer<W> {
     out: W,
     checksum: hmac::Context,
-    sender: ReplicaId,
+    frame_sender_id: ReplicaId,
     written_at: UnixMillis,
-    pub(super) bytes: u64,
+    pub(super) bytes_written: u64,
 }
 
 impl<W: Write> Writer<W> {
@@ -56,18 +56,18 @@ impl<W: Write> Writer<W> {
         let mut writer = Self {
             out,
             checksum: hmac::Context::with_key(key),
-            sender: ReplicaId { node, generation },
+            frame_sender_id: ReplicaId { node, generation },
             written_at: head.written_at,
-            bytes: 0,
+            bytes_written: 0,
         };
-        writer.put(MAGIC)?;
-        writer.put(&head.written_at.0.to_le_bytes())?;
-        writer.put_length_prefixed(head.limits.as_bytes())?;
+        writer.write_bytes(MAGIC)?;
+        writer.write_bytes(&head.written_at.0.to_le_bytes())?;
+        writer.write_length_prefixed(head.limits.as_bytes())?;
         Ok(writer)
     }
 
     /// Adds rows, in any order.
-    pub(super) fn add(&mut self, mut rows: Vec<DeltaRow>) -> io::Result<()> {
+    pub(super) fn write_rows(&mut self, mut rows: Vec<DeltaRow>) -> io::Result<()> {
         sort_snapshot(&mut rows);
         for chunk in rows.chunks(FRAME_ROWS_MAX) {
             let numbered = (1..).zip(chunk).map(|(version, row)| DeltaRow {
@@ -76,38 +76,38 @@ impl<W: Write> Writer<W> {
             });
             let to = chunk.len() as u64;
             let delta = Delta {
-                log: self.sender.clone(),
+                log: self.frame_sender_id.clone(),
                 interval: Interval { after: 0, to },
                 complete_at: to,
                 paused: false,
                 rows: numbered.collect(),
             };
             let frame = codec::encode(&Frame {
-                sender: self.sender.clone(),
+                sender: self.frame_sender_id.clone(),
                 sent_at: self.written_at,
                 body: Body::Deltas(vec![delta]),
             });
-            self.put_length_prefixed(&frame)?;
+            self.write_length_prefixed(&frame)?;
         }
         Ok(())
     }
 
     /// Appends the end marker and the checksum.
     pub(super) fn finish(mut self) -> io::Result<W> {
-        self.put(&0_u32.to_le_bytes())?;
+        self.write_bytes(&0_u32.to_le_bytes())?;
         self.out.write_all(self.checksum.sign().as_ref())?;
         Ok(self.out)
     }
 
-    fn put_length_prefixed(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write_length_prefixed(&mut self, bytes: &[u8]) -> io::Result<()> {
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-        self.put(&length.to_le_bytes())?;
-        self.put(bytes)
+        self.write_bytes(&length.to_le_bytes())?;
+        self.write_bytes(bytes)
     }
 
-    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.checksum.update(bytes);
-        self.bytes += bytes.len() as u64;
+        self.bytes_written += bytes.len() as u64;
         self.out.write_all(bytes)
     }
 }
@@ -155,7 +155,7 @@ impl<R: Read> Reader<R> {
         }
         let mut written_at = [0; 8];
         bytes.read_exact(&mut written_at)?;
-        let limits = read_length_prefixed(&mut bytes, LIMITS_BYTES_MAX)?;
+        let limits = read_length_prefixed(&mut bytes, LIMIT_CHANGES_BYTES_MAX)?;
         let limits = String::from_utf8(limits)
             .map_err(|_| SnapshotError::Malformed("runtime changes are not valid UTF-8"))?;
         let written_at = UnixMillis(u64::from_le_bytes(written_at));
@@ -204,18 +204,18 @@ pub(super) fn read_length_prefixed(
 
 #[cfg(test)]
 pub(super) mod tests {
-    use weir_core::gossip::codec::{COUNT_MAX, GRANTS_MAX, Grant};
+    use weir_core::gossip::codec::{COUNT_MAX, GRANTS_PER_ROW_MAX, Grant};
     use weir_core::{KeyHash, RowKey, RuleId, Window};
 
     use super::*;
 
-    const DAY: Window = Window {
+    const DAY_WINDOW: Window = Window {
         start: UnixMillis(1_767_571_200_000),
         end: UnixMillis(1_767_657_600_000),
     };
 
     /// Returns rows of the maximum size. Every third one has no subject, so only the writer knows it.
-    pub(in crate::snapshot) fn rows(count: u64) -> Vec<DeltaRow> {
+    pub(in crate::snapshot) fn sample_rows(count: u64) -> Vec<DeltaRow> {
         let row = |n: u64| DeltaRow {
             version: 0,
             subject: (!n.is_multiple_of(3)).then(|| ReplicaId {
@@ -224,11 +224,11 @@ pub(super) mod tests {
             }),
             key: RowKey {
                 rule: RuleId(u64::MAX - n),
-                window: DAY,
+                window: DAY_WINDOW,
                 key: KeyHash(u128::MAX - u128::from(n)),
             },
             count: COUNT_MAX,
-            grants: (0..GRANTS_MAX as u64)
+            grants: (0..GRANTS_PER_ROW_MAX as u64)
                 .map(|taker| Grant {
                     taker: u64::MAX - 16 + taker,
                     hits: COUNT_MAX,
@@ -245,11 +245,11 @@ pub(super) mod tests {
         };
         let mut writer =
             Writer::new(Vec::new(), &checksum_key(&[1; 16]), "a".parse().unwrap(), &head).unwrap();
-        writer.add(rows(count)).unwrap();
+        writer.write_rows(sample_rows(count)).unwrap();
         writer.finish().unwrap()
     }
 
-    fn read(bytes: &[u8]) -> Result<Vec<DeltaRow>, SnapshotError> {
+    fn decode_rows(bytes: &[u8]) -> Result<Vec<DeltaRow>, SnapshotError> {
         let mut reader = Reader::new(bytes)?;
         assert_eq!(reader.head().written_at, UnixMillis(7));
         let mut all = Vec::new();
@@ -263,9 +263,9 @@ pub(super) mod tests {
     fn the_largest_rows_read_back_as_they_were_written() {
         let bytes = encoded_snapshot(300);
         verify_checksum(&bytes[..], bytes.len() as u64, &checksum_key(&[1; 16])).unwrap();
-        let mut found = read(&bytes).unwrap();
+        let mut found = decode_rows(&bytes).unwrap();
         found.iter_mut().for_each(|row| row.version = 0);
-        let mut expected = rows(300);
+        let mut expected = sample_rows(300);
         let order = |row: &DeltaRow| row.key.key;
         found.sort_by_key(order);
         expected.sort_by_key(order);

@@ -1,4 +1,4 @@
-//! The file next to a snapshot that holds its [`History`]. Versions that do not know it ignore it.
+//! The file next to a snapshot that holds its [`CoverageHistory`]. Versions that do not know it ignore it.
 //!
 //! ```text
 //! "weir history 1\n"   written_at of the snapshot: u64 ms   u32 length, JSON   HMAC-SHA256 of all before
@@ -11,7 +11,7 @@ use weir_core::UnixMillis;
 use weir_core::replica::ReplicaId;
 
 use super::{SnapshotError, SnapshotStore, format};
-use crate::history::{HISTORY_BYTES_MAX, History};
+use crate::history::{CoverageHistory, HISTORY_BYTES_MAX};
 
 const HISTORY_SUFFIX: &str = ".history";
 const MAGIC: &[u8; 15] = b"weir history 1\n";
@@ -19,17 +19,25 @@ const MAGIC: &[u8; 15] = b"weir history 1\n";
 impl SnapshotStore {
     /// Returns the history with which `me` continues from the snapshot written at `snapshot_at` (zero if there is none).
     /// Records this start before any request is counted, so that the next start can detect a crash. Blocks.
-    pub(crate) fn resume_history(&self, me: &ReplicaId, snapshot_at: UnixMillis, now: UnixMillis) -> History {
-        let (saved_with, saved) = self.load(HISTORY_SUFFIX, read).unwrap_or_default();
+    pub(crate) fn resume_history(
+        &self,
+        me: &ReplicaId,
+        snapshot_at: UnixMillis,
+        now: UnixMillis,
+    ) -> CoverageHistory {
+        let (saved_with, saved) = self.load(HISTORY_SUFFIX, read_history).unwrap_or_default();
         // If they differ, another version has run, or one of the files is from a backup.
         let is_matching = saved_with == snapshot_at;
         let valid_until = (!is_matching).then(|| saved_with.min(snapshot_at));
-        let mut history = saved.clone().resume(valid_until, self.is_intact(), now);
-        let started = history.for_disk([(me, now)], now);
+        let mut history =
+            saved
+                .clone()
+                .resume_after_restart(valid_until, self.are_loaded_files_intact(), now);
+        let started = history.for_snapshot([(me, now)], now);
         if let Err(error) = self.write_history(&started, snapshot_at) {
-            self.record_result(Some(error.to_string()));
+            self.record_write_result(Some(error.to_string()));
             // The previous start may have failed in the same way. A full disk still allows the removal.
-            history = saved.resume(valid_until, false, now);
+            history = saved.resume_after_restart(valid_until, false, now);
             if self.check_writable().is_ok() {
                 let _ = fs::remove_file(self.file.with_suffix(HISTORY_SUFFIX).path());
             }
@@ -38,22 +46,22 @@ impl SnapshotStore {
     }
 
     /// Writes the `history` that belongs to the snapshot written at `snapshot_at`. Blocks.
-    pub(super) fn write_history(&self, history: &History, snapshot_at: UnixMillis) -> io::Result<()> {
+    pub(super) fn write_history(&self, history: &CoverageHistory, snapshot_at: UnixMillis) -> io::Result<()> {
         self.check_writable()?;
         let (mut file, text) = (
             self.file.with_suffix(HISTORY_SUFFIX).create_signed()?,
             history.to_text(),
         );
         let length = u32::try_from(text.len()).map_err(io::Error::other)?;
-        file.put(MAGIC)?;
-        file.put(&snapshot_at.0.to_le_bytes())?;
-        file.put(&length.to_le_bytes())?;
-        file.put(text.as_bytes())?;
+        file.write_bytes(MAGIC)?;
+        file.write_bytes(&snapshot_at.0.to_le_bytes())?;
+        file.write_bytes(&length.to_le_bytes())?;
+        file.write_bytes(text.as_bytes())?;
         file.commit()
     }
 }
 
-fn read(mut file: File) -> Result<(UnixMillis, History), SnapshotError> {
+fn read_history(mut file: File) -> Result<(UnixMillis, CoverageHistory), SnapshotError> {
     let (mut magic, mut snapshot_at) = ([0; MAGIC.len()], [0; 8]);
     file.read_exact(&mut magic)?;
     file.read_exact(&mut snapshot_at)?;

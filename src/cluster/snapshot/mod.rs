@@ -34,7 +34,7 @@ pub use weir_core::readings::SnapshotStats;
 pub use writer::SnapshotWriter;
 
 /// The suffix of the copy of ended windows.
-pub(super) const PREVIOUS_SUFFIX: &str = ".previous";
+pub(super) const ENDED_WINDOWS_SUFFIX: &str = ".previous";
 
 /// A reader for a snapshot whose checksum has been verified.
 pub(super) type VerifiedSnapshot = Reader<BufReader<File>>;

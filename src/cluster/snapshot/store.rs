@@ -15,7 +15,7 @@ use weir_telemetry::log::{info, warn};
 use weir_telemetry::problem::Problem;
 
 use super::SnapshotError;
-use super::clients::SavedVersions;
+use super::clients::SavedOverrideVersions;
 use super::file::SnapshotFile;
 
 /// The suffix of a quarantined file. A timestamp follows it.
@@ -27,17 +27,17 @@ const WRITE_TIME_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct SnapshotStore {
     pub(super) file: SnapshotFile,
     /// The versions of the client records on disk. Locked while those records are written.
-    pub(super) saved_versions: Mutex<SavedVersions>,
-    state: Mutex<StoreState>,
+    pub(super) saved_versions: Mutex<SavedOverrideVersions>,
+    lock_state: Mutex<StoreState>,
 }
 
 #[derive(Clone, Default)]
 struct StoreState {
-    unreadable: Vec<UnreadableFile>,
-    writing_since: Option<UnixMillis>,
+    unreadable_files: Vec<UnreadableFile>,
+    write_started_at: Option<UnixMillis>,
     write_error: Option<String>,
     /// Whether a quarantined file was restored, which means that an earlier process ran without it.
-    has_restored_quarantined: bool,
+    has_restored_quarantined_file: bool,
 }
 
 #[derive(Clone)]
@@ -53,7 +53,7 @@ impl SnapshotStore {
         Self {
             file,
             saved_versions: Mutex::default(),
-            state: Mutex::default(),
+            lock_state: Mutex::default(),
         }
     }
 
@@ -71,15 +71,15 @@ impl SnapshotStore {
             let loaded = load(earlier).ok()??;
             fs::rename(earlier.path(), file.path()).ok()?;
             info!(path = %earlier.path().display(), "recovered a snapshot file that an earlier start could not load");
-            self.state().has_restored_quarantined = true;
+            self.lock_state().has_restored_quarantined_file = true;
             Some(loaded)
         })
     }
 
     /// Returns whether the files loaded so far are those that the previous process wrote.
-    pub(super) fn is_intact(&self) -> bool {
-        let state = self.state();
-        state.unreadable.is_empty() && !state.has_restored_quarantined
+    pub(super) fn are_loaded_files_intact(&self) -> bool {
+        let state = self.lock_state();
+        state.unreadable_files.is_empty() && !state.has_restored_quarantined_file
     }
 
     /// Renames the file with `suffix`, which failed to load with `error`. Blocks.
@@ -89,7 +89,7 @@ impl SnapshotStore {
         let renamed = fs::rename(file.path(), aside.path());
         let path = if renamed.is_ok() { &aside } else { &file }.path();
         warn!(path = %path.display(), %error, "failed to load the snapshot; keeping the file, and restoring from peers only");
-        self.state().unreadable.push(UnreadableFile {
+        self.lock_state().unreadable_files.push(UnreadableFile {
             path: path.to_owned(),
             error: error.to_string(),
             has_rename_failed: renamed.is_err(),
@@ -99,32 +99,34 @@ impl SnapshotStore {
 
     /// Fails if a write would destroy a file. Forgets the unreadable files that the operator has removed. Blocks.
     pub(super) fn check_writable(&self) -> io::Result<()> {
-        let mut files = self.state().unreadable.clone();
+        let mut files = self.lock_state().unreadable_files.clone();
         files.retain(|file| !matches!(file.path.try_exists(), Ok(false)));
         let in_place = files.iter().find(|file| file.has_rename_failed);
         let error = in_place.map(|file| format!("{} can be neither loaded nor renamed", file.path.display()));
-        self.state().unreadable = files;
+        self.lock_state().unreadable_files = files;
         error.map_or(Ok(()), |error| Err(io::Error::other(error)))
     }
 
     /// Records that a snapshot write started at `now`.
     pub(super) fn record_write_start(&self, now: UnixMillis) {
-        self.state().writing_since = Some(now);
+        self.lock_state().write_started_at = Some(now);
     }
 
     /// Records the result of a write.
-    pub(crate) fn record_result(&self, error: Option<String>) {
-        let mut state = self.state();
-        (state.writing_since, state.write_error) = (None, error);
+    pub(crate) fn record_write_result(&self, error: Option<String>) {
+        let mut state = self.lock_state();
+        (state.write_started_at, state.write_error) = (None, error);
     }
 
     pub(crate) fn problems(&self, now: UnixMillis) -> Vec<Problem> {
-        let state = self.state().clone();
-        let hung = state.writing_since.filter(|at| now.since(*at) > WRITE_TIME_MAX);
+        let state = self.lock_state().clone();
+        let hung = state
+            .write_started_at
+            .filter(|at| now.since(*at) > WRITE_TIME_MAX);
         let hung = hung.map(|since| format!("the write that began at {since} has not finished"));
         let failed = hung.or(state.write_error);
         let failed = failed.map(|why| Problem::SnapshotWriteFailed { why });
-        let unreadable = state.unreadable.into_iter().next();
+        let unreadable = state.unreadable_files.into_iter().next();
         let unreadable = unreadable.map(|file| Problem::SnapshotUnreadable {
             file: file.path.display().to_string(),
             why: file.error,
@@ -132,8 +134,8 @@ impl SnapshotStore {
         failed.into_iter().chain(unreadable).collect()
     }
 
-    fn state(&self) -> MutexGuard<'_, StoreState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_state(&self) -> MutexGuard<'_, StoreState> {
+        self.lock_state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -144,7 +146,7 @@ mod tests {
 
     use super::*;
 
-    fn store(path: &Path, secret: u8) -> SnapshotStore {
+    fn new_store(path: &Path, secret: u8) -> SnapshotStore {
         SnapshotStore::new(SnapshotFile::new(
             path.to_owned(),
             "a".parse().unwrap(),
@@ -152,14 +154,14 @@ mod tests {
         ))
     }
 
-    fn write(store: &SnapshotStore, byte: u8) -> io::Result<()> {
+    fn write_one_byte_file(store: &SnapshotStore, byte: u8) -> io::Result<()> {
         store.check_writable()?;
         let mut file = store.file.create_signed()?;
-        file.put(&[byte])?;
+        file.write_bytes(&[byte])?;
         file.commit()
     }
 
-    fn load(store: &SnapshotStore) -> Option<u8> {
+    fn load_one_byte_file(store: &SnapshotStore) -> Option<u8> {
         store.load("", |mut file| {
             let mut byte = [0];
             file.read_exact(&mut byte)?;
@@ -179,20 +181,20 @@ mod tests {
     fn a_file_of_another_secret_is_kept_and_returns_with_that_secret() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("counts");
-        write(&store(&path, 1), 7).unwrap();
-        let wrong = store(&path, 2);
+        write_one_byte_file(&new_store(&path, 1), 7).unwrap();
+        let wrong = new_store(&path, 2);
         assert_eq!(
-            (load(&wrong), problem_codes(&wrong, 0)),
+            (load_one_byte_file(&wrong), problem_codes(&wrong, 0)),
             (None, vec!["snapshot-unreadable"])
         );
-        write(&wrong, 8).unwrap();
-        let right = store(&path, 1);
-        assert_eq!(load(&right), Some(7));
-        assert_eq!(load(&store(&path, 1)), Some(7));
+        write_one_byte_file(&wrong, 8).unwrap();
+        let right = new_store(&path, 1);
+        assert_eq!(load_one_byte_file(&right), Some(7));
+        assert_eq!(load_one_byte_file(&new_store(&path, 1)), Some(7));
         let aside = right.file.with_suffix(UNREADABLE_SUFFIX).related_files();
         assert_eq!(aside.len(), 1, "the file of the wrong secret is kept too");
         fs::remove_file(aside[0].path()).unwrap();
-        write(&right, 9).unwrap();
+        write_one_byte_file(&right, 9).unwrap();
         assert!(problem_codes(&right, 0).is_empty());
     }
 
@@ -202,21 +204,21 @@ mod tests {
         // There is room for the suffix of a draft, but not for a longer one.
         let path = folder.path().join("x".repeat(245));
         fs::write(&path, "damaged").unwrap();
-        let store = store(&path, 1);
-        assert_eq!(load(&store), None);
-        write(&store, 1).unwrap_err();
+        let store = new_store(&path, 1);
+        assert_eq!(load_one_byte_file(&store), None);
+        write_one_byte_file(&store, 1).unwrap_err();
         assert_eq!(fs::read(&path).unwrap(), b"damaged");
         fs::remove_file(&path).unwrap();
-        write(&store, 1).unwrap();
+        write_one_byte_file(&store, 1).unwrap();
     }
 
     #[test]
     fn a_write_that_hangs_is_reported_after_a_minute() {
-        let store = store(Path::new("unused"), 1);
+        let store = new_store(Path::new("unused"), 1);
         store.record_write_start(UnixMillis(0));
         assert!(problem_codes(&store, 60_000).is_empty());
         assert_eq!(problem_codes(&store, 60_001), ["snapshot-write-failed"]);
-        store.record_result(None);
+        store.record_write_result(None);
         assert!(problem_codes(&store, 60_001).is_empty());
     }
 }

@@ -14,7 +14,7 @@ use weir_core::readings::SnapshotStats;
 
 use super::file::{SnapshotDraft, SnapshotFile, WriteSummary};
 use super::format::SnapshotHeader;
-use super::{PREVIOUS_SUFFIX, SnapshotError, SnapshotStore};
+use super::{ENDED_WINDOWS_SUFFIX, SnapshotError, SnapshotStore};
 use crate::ClusterHandle;
 
 /// The delay of a requested snapshot, so that a series of requests does not keep the disk busy.
@@ -25,17 +25,17 @@ pub struct SnapshotWriter {
     store: Arc<SnapshotStore>,
     cluster: Arc<ClusterHandle>,
     /// Whether the final snapshot has started. Locked during each write.
-    is_finished: Mutex<bool>,
+    has_final_write_started: Mutex<bool>,
     write_requested: Notify,
     counters: SnapshotCounters,
 }
 
 #[derive(Default)]
 struct SnapshotCounters {
-    written: AtomicU64,
-    failed: AtomicU64,
-    rows: AtomicU64,
-    written_at: AtomicU64,
+    successful_writes: AtomicU64,
+    failed_writes: AtomicU64,
+    last_row_count: AtomicU64,
+    last_written_at: AtomicU64,
 }
 
 impl SnapshotWriter {
@@ -47,7 +47,7 @@ impl SnapshotWriter {
         Self {
             store: loaded.unwrap_or_else(|| Arc::new(SnapshotStore::new(file))),
             cluster,
-            is_finished: Mutex::new(false),
+            has_final_write_started: Mutex::new(false),
             write_requested: Notify::new(),
             counters: SnapshotCounters::default(),
         }
@@ -60,7 +60,7 @@ impl SnapshotWriter {
             if requested.await.is_ok() {
                 tokio::time::sleep(EARLY_WRITE_DELAY).await;
             }
-            self.write(clock()).await;
+            self.write_logging_errors(clock()).await;
         }
     }
 
@@ -70,37 +70,37 @@ impl SnapshotWriter {
     }
 
     /// Writes a snapshot now. A failure is logged, counted and reported as a problem.
-    pub async fn write(&self, now: UnixMillis) {
-        let _ = self.save(now, false).await;
+    pub async fn write_logging_errors(&self, now: UnixMillis) {
+        let _ = self.write_and_record_result(now, false).await;
     }
 
-    /// Like [`SnapshotWriter::write`], but returns the error. `is_last` rejects all later writes; the node must have stopped
+    /// Like [`SnapshotWriter::write_logging_errors`], but returns the error. `is_last` rejects all later writes; the node must have stopped
     /// counting.
     ///
     /// Do not cancel it and write again, because its threads may still use the temporary files.
     ///
     /// # Errors
     /// The snapshot was not written, or lacks counters.
-    pub async fn save(&self, now: UnixMillis, is_last: bool) -> Result<(), SnapshotError> {
-        let mut is_finished = self.is_finished.lock().await;
+    pub async fn write_and_record_result(&self, now: UnixMillis, is_last: bool) -> Result<(), SnapshotError> {
+        let mut is_finished = self.has_final_write_started.lock().await;
         if *is_finished {
             return Err(SnapshotError::Stopped("this node is shutting down".to_owned()));
         }
         *is_finished = is_last;
         self.store.record_write_start(now);
-        let outcome = self.try_write(now, is_last).await;
+        let outcome = self.write_files(now, is_last).await;
         self.store
-            .record_result(outcome.as_ref().err().map(ToString::to_string));
+            .record_write_result(outcome.as_ref().err().map(ToString::to_string));
         let path = self.store.file.path().display();
         match &outcome {
             Ok(written) => {
-                self.counters.written.fetch_add(1, Relaxed);
-                self.counters.rows.store(written.rows, Relaxed);
-                self.counters.written_at.store(now.0, Relaxed);
+                self.counters.successful_writes.fetch_add(1, Relaxed);
+                self.counters.last_row_count.store(written.rows, Relaxed);
+                self.counters.last_written_at.store(now.0, Relaxed);
                 weir_telemetry::log::debug!(%path, rows = written.rows, bytes = written.bytes, "snapshot written");
             }
             Err(error) => {
-                self.counters.failed.fetch_add(1, Relaxed);
+                self.counters.failed_writes.fetch_add(1, Relaxed);
                 weir_telemetry::log::error!(
                     %path, %error,
                     "failed to write snapshot; counters would be lost if all nodes restarted at once"
@@ -110,29 +110,29 @@ impl SnapshotWriter {
         outcome.map(drop)
     }
 
-    async fn try_write(&self, now: UnixMillis, is_last: bool) -> Result<WriteSummary, SnapshotError> {
+    async fn write_files(&self, now: UnixMillis, is_last: bool) -> Result<WriteSummary, SnapshotError> {
         // Read the history first, so that it claims no count that the rows lack.
-        let history = self.cluster.history_for_disk(is_last, now);
+        let history = self.cluster.history_for_snapshot(is_last, now);
         let head = SnapshotHeader {
             written_at: now,
             limits: self.cluster.limit_changes().to_text(),
         };
         let store = Arc::clone(&self.store);
-        let mut drafts = run_blocking(move || Drafts::new(&store, &head)).await?;
+        let mut drafts = run_blocking(move || SnapshotDrafts::new(&store, &head)).await?;
         let mut next = Some(0);
         while let Some(from) = next {
             let batch = self.cluster.snapshot_rows(from).await;
             let (rows, next_slot) = batch.map_err(|error| SnapshotError::Stopped(error.to_string()))?;
             next = next_slot;
             if !rows.is_empty() {
-                drafts = run_blocking(move || drafts.add(rows).map(|()| drafts)).await?;
+                drafts = run_blocking(move || drafts.add_rows(rows).map(|()| drafts)).await?;
             }
         }
         let (store, limiter) = (Arc::clone(&self.store), Arc::clone(&self.cluster.limiter.0));
         run_blocking(move || {
             drafts.ended_windows.map(SnapshotDraft::commit).transpose()?;
             let written = drafts.all_windows.commit()?;
-            store.write_clients(&limiter)?;
+            store.write_client_overrides(&limiter)?;
             if written.is_full {
                 let problem = "the snapshot reached its maximum size, so some counters were omitted";
                 return Err(io::Error::other(problem));
@@ -146,16 +146,16 @@ impl SnapshotWriter {
     #[must_use]
     pub fn stats(&self) -> SnapshotStats {
         SnapshotStats {
-            written: self.counters.written.load(Relaxed),
-            failed: self.counters.failed.load(Relaxed),
-            rows: self.counters.rows.load(Relaxed),
-            written_at: UnixMillis(self.counters.written_at.load(Relaxed)),
+            written: self.counters.successful_writes.load(Relaxed),
+            failed: self.counters.failed_writes.load(Relaxed),
+            rows: self.counters.last_row_count.load(Relaxed),
+            written_at: UnixMillis(self.counters.last_written_at.load(Relaxed)),
         }
     }
 }
 
 /// The files of counts that are being written.
-struct Drafts {
+struct SnapshotDrafts {
     all_windows: SnapshotDraft,
     /// The copy of ended windows, created for the first row of such a window.
     ended_windows: Option<SnapshotDraft>,
@@ -163,18 +163,18 @@ struct Drafts {
     now: UnixMillis,
 }
 
-impl Drafts {
+impl SnapshotDrafts {
     fn new(store: &SnapshotStore, head: &SnapshotHeader) -> io::Result<Self> {
         store.check_writable()?;
         Ok(Self {
             all_windows: store.file.draft(head)?,
             ended_windows: None,
-            ended_windows_file: store.file.with_suffix(PREVIOUS_SUFFIX),
+            ended_windows_file: store.file.with_suffix(ENDED_WINDOWS_SUFFIX),
             now: head.written_at,
         })
     }
 
-    fn add(&mut self, rows: Vec<DeltaRow>) -> io::Result<()> {
+    fn add_rows(&mut self, rows: Vec<DeltaRow>) -> io::Result<()> {
         // The next process takes over a row without a subject, so an old copy of it could be counted twice.
         let is_ended = |row: &&DeltaRow| row.key.window.end <= self.now && row.subject.is_some();
         let ended: Vec<_> = rows.iter().filter(is_ended).cloned().collect();

@@ -24,7 +24,7 @@ pub const FRAME_HEADER: &[u8] = &[CHANNEL_FRAME];
 
 /// The parsed content of a decrypted datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Content<'a> {
+pub enum DatagramContent<'a> {
     /// A replication frame.
     Frame(&'a [u8]),
     /// A whole membership message.
@@ -55,11 +55,11 @@ pub struct ContentError;
 ///
 /// # Errors
 /// [`ContentError`] for an unknown channel, or a fragment that is truncated or has an index out of range.
-pub fn parse(plaintext: &[u8]) -> Result<Content<'_>, ContentError> {
+pub fn parse_datagram_content(plaintext: &[u8]) -> Result<DatagramContent<'_>, ContentError> {
     match plaintext.split_first() {
-        Some((&CHANNEL_FRAME, frame)) => Ok(Content::Frame(frame)),
-        Some((&CHANNEL_MESSAGE, message)) => Ok(Content::Message(message)),
-        Some((&CHANNEL_FRAGMENT, fragment)) => parse_fragment(fragment).map(Content::Fragment),
+        Some((&CHANNEL_FRAME, frame)) => Ok(DatagramContent::Frame(frame)),
+        Some((&CHANNEL_MESSAGE, message)) => Ok(DatagramContent::Message(message)),
+        Some((&CHANNEL_FRAGMENT, fragment)) => parse_fragment(fragment).map(DatagramContent::Fragment),
         _ => Err(ContentError),
     }
 }
@@ -88,7 +88,7 @@ pub struct MessageTooLong(pub usize);
 ///
 /// # Errors
 /// [`MessageTooLong`] if it needs more than 255 fragments.
-pub fn split(
+pub fn split_message(
     message: &[u8],
     id: u32,
     plaintext_bytes_max: usize,
@@ -106,8 +106,8 @@ pub fn split(
         let start = usize::from(index) * chunk_bytes;
         let payload = message.get(start..message.len().min(start + chunk_bytes));
         let header = match whole {
-            true => PlaintextHeader::message(),
-            false => PlaintextHeader::fragment(id, index, count),
+            true => PlaintextHeader::for_whole_message(),
+            false => PlaintextHeader::for_fragment(id, index, count),
         };
         (header, payload.unwrap_or_default())
     };
@@ -122,14 +122,14 @@ pub struct PlaintextHeader {
 }
 
 impl PlaintextHeader {
-    fn message() -> Self {
+    fn for_whole_message() -> Self {
         Self {
             bytes: [CHANNEL_MESSAGE, 0, 0, 0, 0, 0, 0],
             length: 1,
         }
     }
 
-    fn fragment(message: u32, index: u8, count: u8) -> Self {
+    fn for_fragment(message: u32, index: u8, count: u8) -> Self {
         let [a, b, c, d] = message.to_be_bytes();
         Self {
             bytes: [CHANNEL_FRAGMENT, a, b, c, d, index, count],
@@ -149,8 +149,8 @@ impl PlaintextHeader {
 pub struct Reassembly {
     // Oldest first. `MESSAGES_MAX` keeps it short enough that a linear scan is faster than an index.
     partials: Vec<PartialMessage>,
-    bytes: usize,
-    expired: u64,
+    buffered_bytes: usize,
+    expired_message_count: u64,
 }
 
 #[derive(Debug)]
@@ -158,8 +158,8 @@ struct PartialMessage {
     from: SocketAddr,
     message_id: u32,
     started_at: Duration,
-    parts: Vec<Option<Box<[u8]>>>,
-    missing_fragments: usize,
+    fragments: Vec<Option<Box<[u8]>>>,
+    missing_fragment_count: usize,
     payload_bytes: usize,
 }
 
@@ -183,16 +183,16 @@ impl Reassembly {
             None => self.start_message(from, fragment, now),
         };
         let partial = self.partials.get_mut(index)?;
-        let added = partial.add(fragment)?;
-        self.bytes += added;
+        let added = partial.add_fragment(fragment)?;
+        self.buffered_bytes += added;
         if partial.payload_bytes > MESSAGE_BYTES_MAX {
             self.remove(index);
             return None;
         }
-        if partial.missing_fragments == 0 {
+        if partial.missing_fragment_count == 0 {
             return Some(self.remove(index).concat());
         }
-        while self.bytes > Self::BYTES_MAX {
+        while self.buffered_bytes > Self::BYTES_MAX {
             self.remove_oldest(|_| true);
         }
         None
@@ -201,7 +201,7 @@ impl Reassembly {
     /// Returns the number of incomplete messages that were discarded.
     #[must_use]
     pub fn expired(&self) -> u64 {
-        self.expired
+        self.expired_message_count
     }
 
     fn start_message(&mut self, from: SocketAddr, fragment: Fragment<'_>, now: Duration) -> usize {
@@ -213,7 +213,7 @@ impl Reassembly {
             self.remove_oldest(|_| true);
         }
         let partial = PartialMessage::new(from, fragment, now);
-        self.bytes += partial.memory_bytes();
+        self.buffered_bytes += partial.memory_bytes();
         self.partials.push(partial);
         self.partials.len() - 1
     }
@@ -228,13 +228,13 @@ impl Reassembly {
     fn remove_oldest(&mut self, predicate: impl Fn(&PartialMessage) -> bool) {
         if let Some(index) = self.partials.iter().position(predicate) {
             self.remove(index);
-            self.expired += 1;
+            self.expired_message_count += 1;
         }
     }
 
     fn remove(&mut self, index: usize) -> PartialMessage {
         let partial = self.partials.remove(index);
-        self.bytes -= partial.memory_bytes();
+        self.buffered_bytes -= partial.memory_bytes();
         partial
     }
 }
@@ -246,34 +246,34 @@ impl PartialMessage {
             from,
             message_id: fragment.message,
             started_at: now,
-            parts: vec![None; count],
-            missing_fragments: count,
+            fragments: vec![None; count],
+            missing_fragment_count: count,
             payload_bytes: 0,
         }
     }
 
     /// Stores the fragment and returns its length, or `None` if it is a duplicate or contradicts earlier fragments.
-    fn add(&mut self, fragment: Fragment<'_>) -> Option<usize> {
-        if self.parts.len() != usize::from(fragment.count) {
+    fn add_fragment(&mut self, fragment: Fragment<'_>) -> Option<usize> {
+        if self.fragments.len() != usize::from(fragment.count) {
             return None;
         }
-        let part = self.parts.get_mut(usize::from(fragment.index))?;
+        let part = self.fragments.get_mut(usize::from(fragment.index))?;
         if part.is_some() {
             return None;
         }
         *part = Some(fragment.payload.into());
-        self.missing_fragments -= 1;
+        self.missing_fragment_count -= 1;
         self.payload_bytes += fragment.payload.len();
         Some(fragment.payload.len())
     }
 
     fn memory_bytes(&self) -> usize {
-        size_of::<Self>() + self.parts.len() * size_of::<Option<Box<[u8]>>>() + self.payload_bytes
+        size_of::<Self>() + self.fragments.len() * size_of::<Option<Box<[u8]>>>() + self.payload_bytes
     }
 
     fn concat(self) -> Vec<u8> {
         let mut message = Vec::with_capacity(self.payload_bytes);
-        for part in self.parts.into_iter().flatten() {
+        for part in self.fragments.into_iter().flatten() {
             message.extend_from_slice(&part);
         }
         message

@@ -42,13 +42,13 @@ impl LegacyReplayGuard {
     }
 
     /// Returns whether `message` contains the ID of this incarnation, so that it cannot be older than this process.
-    pub(crate) fn has_local_id(&self, message: &[u8]) -> bool {
+    pub(crate) fn contains_local_id(&self, message: &[u8]) -> bool {
         let mut windows = message.windows(self.local_id.len());
         windows.any(|window| *window == *self.local_id)
     }
 
     /// Returns whether a `message` without this node's ID may carry changes, which justifies a handshake with its sender.
-    pub(crate) fn may_have_changes(message: &[u8]) -> bool {
+    pub(crate) fn may_carry_state_changes(message: &[u8]) -> bool {
         message.len() > EMPTY_ACK_BYTES
     }
 

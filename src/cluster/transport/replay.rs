@@ -31,8 +31,8 @@ const TRACKED_SENDERS_MAX: usize = 2_048;
 const SENDER_RETENTION: Duration = Duration::from_secs(600);
 /// The bounds on datagrams that wait for a challenge response. They fit one round trip of traffic from all peers to a new node.
 const PENDING_DATAGRAMS_MAX: usize = 512;
-const PENDING_BYTES_MAX: usize = 1 << 20;
-const PENDING_AGE_MAX: Duration = Duration::from_secs(2);
+const PENDING_DATAGRAM_BYTES_MAX: usize = 1 << 20;
+const PENDING_DATAGRAM_AGE_MAX: Duration = Duration::from_secs(2);
 /// The maximum number of outstanding challenges: one for each peer of the largest cluster.
 const CHALLENGES_MAX: usize = 1_024;
 const CHALLENGE_AGE_MAX: Duration = Duration::from_secs(5);
@@ -44,21 +44,21 @@ const CHALLENGE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplayHandshake {
     /// The nonce of the challenge that this message responds to.
-    response: u64,
+    response_nonce: u64,
     /// In a response: the sender's sequence numbers up to this one may be old.
     sequence_floor: u64,
     /// A nonce that the receiver must return in its response.
-    challenge: u64,
+    challenge_nonce: u64,
 }
 
 impl ReplayHandshake {
     /// The channel byte that [`fragment`](super::fragment) leaves free.
     const CHANNEL: u8 = 3;
-    const BYTES: usize = 25;
+    const ENCODED_BYTES: usize = 25;
 
-    pub(crate) fn to_plaintext(self) -> [u8; Self::BYTES] {
-        let mut plaintext = [Self::CHANNEL; Self::BYTES];
-        let fields = [self.response, self.sequence_floor, self.challenge];
+    pub(crate) fn to_plaintext(self) -> [u8; Self::ENCODED_BYTES] {
+        let mut plaintext = [Self::CHANNEL; Self::ENCODED_BYTES];
+        let fields = [self.response_nonce, self.sequence_floor, self.challenge_nonce];
         for (chunk, field) in plaintext[1..].chunks_exact_mut(8).zip(fields) {
             chunk.copy_from_slice(&field.to_be_bytes());
         }
@@ -74,9 +74,9 @@ impl ReplayHandshake {
         let (recent_after, fields) = fields.split_first_chunk()?;
         let (challenge, _) = fields.split_first_chunk()?;
         Some(Self {
-            response: u64::from_be_bytes(*response),
+            response_nonce: u64::from_be_bytes(*response),
             sequence_floor: u64::from_be_bytes(*recent_after),
-            challenge: u64::from_be_bytes(*challenge),
+            challenge_nonce: u64::from_be_bytes(*challenge),
         })
     }
 }
@@ -120,7 +120,7 @@ pub(crate) struct RejectCounts {
 #[derive(Debug)]
 struct Challenge {
     incarnation: IncarnationId,
-    from: SocketAddr,
+    peer_address: SocketAddr,
     nonce: u64,
     first_sent_at: Duration,
     last_sent_at: Duration,
@@ -135,9 +135,9 @@ pub(crate) struct ReplayGuard {
     // This queue and the following ones are ordered oldest first.
     challenges: VecDeque<Challenge>,
     pending_datagrams: VecDeque<PendingDatagram>,
-    pending_bytes: usize,
+    pending_datagram_bytes: usize,
     verified_datagrams: VecDeque<PendingDatagram>,
-    rejected: RejectCounts,
+    reject_counts: RejectCounts,
 }
 
 impl ReplayGuard {
@@ -148,9 +148,9 @@ impl ReplayGuard {
             senders: HashMap::new(),
             challenges: VecDeque::new(),
             pending_datagrams: VecDeque::new(),
-            pending_bytes: 0,
+            pending_datagram_bytes: 0,
             verified_datagrams: VecDeque::new(),
-            rejected: RejectCounts::default(),
+            reject_counts: RejectCounts::default(),
         }
     }
 
@@ -158,15 +158,15 @@ impl ReplayGuard {
     /// earlier value. Returns the numbers of datagrams rejected since the last call.
     pub(crate) fn tick(&mut self, sent: u64, now: Duration) -> RejectCounts {
         self.sent_sequence.update(sent, now);
-        let is_old = |held: &PendingDatagram| now.saturating_sub(held.received_at) > PENDING_AGE_MAX;
+        let is_old = |held: &PendingDatagram| now.saturating_sub(held.received_at) > PENDING_DATAGRAM_AGE_MAX;
         while self.pending_datagrams.front().is_some_and(is_old) {
-            self.drop_oldest();
+            self.drop_oldest_pending_datagram();
         }
-        std::mem::take(&mut self.rejected)
+        std::mem::take(&mut self.reject_counts)
     }
 
     /// Returns the next buffered datagram whose sender has been verified.
-    pub(crate) fn next_verified(&mut self) -> Option<PendingDatagram> {
+    pub(crate) fn pop_verified_datagram(&mut self) -> Option<PendingDatagram> {
         self.verified_datagrams.pop_front()
     }
 
@@ -190,49 +190,51 @@ impl ReplayGuard {
         let proof_age = window.as_ref().map(|it| it.verification_age(now));
         let proof_age = proof_age.unwrap_or(Duration::MAX);
         let is_accepted = if let Some(window) = window.filter(|_| proof_age <= VERIFICATION_TTL) {
-            if !window.accept(stamp.sequence) {
-                self.rejected.replayed += 1;
+            if !window.try_accept_sequence(stamp.sequence) {
+                self.reject_counts.replayed += 1;
                 return ReplayDecision::skip(None);
             }
             true
         } else {
-            self.add_pending(stamp, from, plaintext, now);
+            self.add_pending_datagram(stamp, from, plaintext, now);
             false
         };
         // To prevent amplification, a datagram shorter than a handshake triggers none. Every real peer soon sends a longer
         // one.
-        let may_challenge = proof_age >= REVERIFY_AFTER && plaintext.len() >= ReplayHandshake::BYTES;
-        let challenge = may_challenge.then(|| self.challenge(stamp.incarnation, from, now, rng));
+        let may_challenge = proof_age >= REVERIFY_AFTER && plaintext.len() >= ReplayHandshake::ENCODED_BYTES;
+        let challenge = may_challenge.then(|| self.issue_challenge(stamp.incarnation, from, now, rng));
         let reply = challenge.flatten().map(|challenge| ReplayHandshake {
-            response: 0,
+            response_nonce: 0,
             sequence_floor: 0,
-            challenge,
+            challenge_nonce: challenge,
         });
         ReplayDecision { is_accepted, reply }
     }
 
-    fn add_pending(&mut self, stamp: DatagramId, from: SocketAddr, plaintext: &[u8], now: Duration) {
-        self.pending_bytes += plaintext.len();
+    fn add_pending_datagram(&mut self, stamp: DatagramId, from: SocketAddr, plaintext: &[u8], now: Duration) {
+        self.pending_datagram_bytes += plaintext.len();
         self.pending_datagrams.push_back(PendingDatagram {
             id: stamp,
             from,
             plaintext: plaintext.into(),
             received_at: now,
         });
-        while self.pending_datagrams.len() > PENDING_DATAGRAMS_MAX || self.pending_bytes > PENDING_BYTES_MAX {
-            self.drop_oldest();
+        while self.pending_datagrams.len() > PENDING_DATAGRAMS_MAX
+            || self.pending_datagram_bytes > PENDING_DATAGRAM_BYTES_MAX
+        {
+            self.drop_oldest_pending_datagram();
         }
     }
 
-    fn drop_oldest(&mut self) {
+    fn drop_oldest_pending_datagram(&mut self) {
         if let Some(held) = self.pending_datagrams.pop_front() {
-            self.pending_bytes -= held.plaintext.len();
-            self.rejected.unverified += 1;
+            self.pending_datagram_bytes -= held.plaintext.len();
+            self.reject_counts.unverified += 1;
         }
     }
 
     /// Returns the nonce with which to challenge `incarnation` at `from`, or `None` if a challenge was just sent.
-    fn challenge(
+    fn issue_challenge(
         &mut self,
         incarnation: IncarnationId,
         from: SocketAddr,
@@ -241,7 +243,7 @@ impl ReplayGuard {
     ) -> Option<u64> {
         self.challenges
             .retain(|sent| now.saturating_sub(sent.first_sent_at) <= CHALLENGE_AGE_MAX);
-        let same = |sent: &&mut Challenge| sent.incarnation == incarnation && sent.from == from;
+        let same = |sent: &&mut Challenge| sent.incarnation == incarnation && sent.peer_address == from;
         if let Some(sent) = self.challenges.iter_mut().find(same) {
             let is_due = now.saturating_sub(sent.last_sent_at) >= CHALLENGE_RETRY_INTERVAL;
             return is_due.then(|| {
@@ -255,7 +257,7 @@ impl ReplayGuard {
         let nonce = rng.next_u64().max(1);
         self.challenges.push_back(Challenge {
             incarnation,
-            from,
+            peer_address: from,
             nonce,
             first_sent_at: now,
             last_sent_at: now,
@@ -275,21 +277,21 @@ impl ReplayGuard {
     ) -> Option<ReplayHandshake> {
         let answered = |sent: &Challenge| {
             let is_young = now.saturating_sub(sent.first_sent_at) <= CHALLENGE_AGE_MAX;
-            is_young && sent.incarnation == incarnation && sent.nonce == handshake.response
+            is_young && sent.incarnation == incarnation && sent.nonce == handshake.response_nonce
         };
         if self.challenges.iter().any(answered) {
             self.mark_verified(incarnation, handshake.sequence_floor, now);
         }
-        if handshake.challenge == 0 {
+        if handshake.challenge_nonce == 0 {
             return None;
         }
         let window = self.senders.get(&incarnation);
         let is_known = window.is_some_and(|window| window.verification_age(now) < REVERIFY_AFTER);
-        let challenge = (!is_known).then(|| self.challenge(incarnation, from, now, rng));
+        let challenge = (!is_known).then(|| self.issue_challenge(incarnation, from, now, rng));
         Some(ReplayHandshake {
-            response: handshake.challenge,
+            response_nonce: handshake.challenge_nonce,
             sequence_floor: self.sent_sequence.delayed_value,
-            challenge: challenge.flatten().unwrap_or(0),
+            challenge_nonce: challenge.flatten().unwrap_or(0),
         })
     }
 
@@ -300,17 +302,17 @@ impl ReplayGuard {
             self.evict_senders(now);
         }
         let window = self.senders.entry(incarnation).or_default();
-        window.renew(recent_after, now);
+        window.renew_verification(recent_after, now);
         for held in std::mem::take(&mut self.pending_datagrams) {
             if held.id.incarnation != incarnation {
                 self.pending_datagrams.push_back(held);
                 continue;
             }
-            self.pending_bytes -= held.plaintext.len();
-            if window.accept(held.id.sequence) {
+            self.pending_datagram_bytes -= held.plaintext.len();
+            if window.try_accept_sequence(held.id.sequence) {
                 self.verified_datagrams.push_back(held);
             } else {
-                self.rejected.replayed += 1;
+                self.reject_counts.replayed += 1;
             }
         }
     }
@@ -340,7 +342,7 @@ struct ReplayWindow {
 }
 
 impl ReplayWindow {
-    fn renew(&mut self, recent_after: u64, now: Duration) {
+    fn renew_verification(&mut self, recent_after: u64, now: Duration) {
         self.advance(recent_after);
         self.sequence_floor = self.sequence_floor.max(recent_after);
         self.verified_at = now;
@@ -351,7 +353,7 @@ impl ReplayWindow {
     }
 
     /// Accepts `number` and returns true, unless it is a duplicate or may be old.
-    fn accept(&mut self, number: u64) -> bool {
+    fn try_accept_sequence(&mut self, number: u64) -> bool {
         self.advance(number);
         number > self.sequence_floor && self.seen.insert(number, self.newest_sequence)
     }
@@ -377,7 +379,7 @@ impl Default for SeenBitmap {
 impl SeenBitmap {
     const WORDS: usize = 128;
 
-    fn word(&mut self, index: u64) -> &mut u64 {
+    fn word_mut(&mut self, index: u64) -> &mut u64 {
         let slot = usize::try_from(index % Self::WORDS as u64).unwrap_or(0);
         &mut self.0[slot]
     }
@@ -385,7 +387,7 @@ impl SeenBitmap {
     /// Clears the words after the one that holds `newest`, up to and including the one that holds `number`.
     fn clear_between(&mut self, newest: u64, number: u64) {
         for index in (newest / 64 + 1..=number / 64).take(Self::WORDS) {
-            *self.word(index) = 0;
+            *self.word_mut(index) = 0;
         }
     }
 
@@ -395,7 +397,7 @@ impl SeenBitmap {
             return false;
         }
         let bit = 1 << (number % 64);
-        let word = self.word(number / 64);
+        let word = self.word_mut(number / 64);
         let is_new = *word & bit == 0;
         *word |= bit;
         is_new
@@ -408,7 +410,7 @@ struct DelayedSequence {
     /// The value from at least [`RECENT_SEQUENCE_AGE`] ago, and at most twice that, given frequent updates. After a process pause it can
     /// be older, which is safe because the process still has the state that it sent before.
     delayed_value: u64,
-    sample: u64,
+    latest_sample: u64,
     sampled_at: Duration,
 }
 
@@ -416,8 +418,8 @@ impl DelayedSequence {
     /// Records that the sequence number is `number` at `now`.
     fn update(&mut self, number: u64, now: Duration) {
         if now.saturating_sub(self.sampled_at) >= RECENT_SEQUENCE_AGE {
-            self.delayed_value = self.sample;
-            self.sample = number;
+            self.delayed_value = self.latest_sample;
+            self.latest_sample = number;
             self.sampled_at = now;
         }
     }

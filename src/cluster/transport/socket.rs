@@ -17,12 +17,12 @@ use tokio::io::unix::AsyncFd;
 use weir_core::replica::ReplicaId;
 use weir_telemetry::log::{debug, info, warn};
 
-use super::fragment::{self, Content, Reassembly};
+use super::fragment::{self, DatagramContent, Reassembly};
 use super::legacy_replay::LegacyReplayGuard;
 use super::replay::{ReplayGuard, ReplayHandshake};
 use super::stats::TransportCounters;
 use crate::crypto::nonce::{IncarnationId, Sequencer};
-use crate::crypto::seal::Envelope;
+use crate::crypto::seal::DatagramCipher;
 
 /// The requested size of each kernel socket buffer, which holds a burst of thousands of datagrams while the thread is busy.
 /// With the default of about 200 KiB, 9% were lost at 50,000 changed keys per tick.
@@ -89,8 +89,8 @@ fn grow_buffers(socket: &Socket) {
 pub(crate) struct Transport {
     /// Registered for read readiness only, because write readiness would wake the thread after each sent datagram.
     socket: AsyncFd<StdUdpSocket>,
-    envelope: Arc<ArcSwap<Envelope>>,
-    sequence: Sequencer,
+    envelope: Arc<ArcSwap<DatagramCipher>>,
+    sequencer: Sequencer,
     counters: TransportCounters,
     // An IPv6 socket reaches IPv4 peers by their mapped addresses.
     is_ipv6: bool,
@@ -98,10 +98,10 @@ pub(crate) struct Transport {
 }
 
 impl Transport {
-    /// Registers `bound` with the current runtime. `datagram_bytes` is the maximum size of a sent datagram after encryption.
+    /// Registers `bound` with the current runtime. `datagram_bytes_max` is the maximum size of a sent datagram after encryption.
     pub(crate) fn new(
         bound: BoundSocket,
-        envelope: Arc<ArcSwap<Envelope>>,
+        envelope: Arc<ArcSwap<DatagramCipher>>,
         datagram_bytes: usize,
     ) -> io::Result<Self> {
         // SAFETY: the descriptor is that of the socket, which keeps it open for as long as it is watched.
@@ -114,9 +114,9 @@ impl Transport {
             is_ipv6: bound.address.is_ipv6(),
             socket: socket?,
             envelope,
-            sequence: Sequencer::new(IncarnationId::random(&mut StdRng::from_os_rng())),
+            sequencer: Sequencer::new(IncarnationId::random(&mut StdRng::from_os_rng())),
             counters: TransportCounters::default(),
-            plaintext_bytes_max: datagram_bytes.saturating_sub(Envelope::OVERHEAD_BYTES),
+            plaintext_bytes_max: datagram_bytes.saturating_sub(DatagramCipher::OVERHEAD_BYTES),
         })
     }
 
@@ -125,7 +125,7 @@ impl Transport {
     }
 
     /// Returns the current encryption state.
-    pub(crate) fn envelope(&self) -> Arc<Envelope> {
+    pub(crate) fn envelope(&self) -> Arc<DatagramCipher> {
         self.envelope.load_full()
     }
 
@@ -135,19 +135,22 @@ impl Transport {
 
     fn encrypt(&self, parts: &[&[u8]], datagram: &mut Vec<u8>) {
         let envelope = self.envelope.load();
-        envelope.encrypt_sequenced(self.sequence.next(), parts, datagram);
+        envelope.encrypt_sequenced(self.sequencer.next(), parts, datagram);
     }
 
     /// Sends `handshake` without retries. If it is lost, the peer's next datagram triggers another.
     fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
         self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
-        let sent = self.socket.get_ref().send_to(&datagram, self.mapped_address(to));
+        let sent = self
+            .socket
+            .get_ref()
+            .send_to(&datagram, self.to_socket_family(to));
         self.count_sent(to, sent);
     }
 
     async fn send(&self, to: SocketAddr, datagram: &[u8]) {
-        let target = self.mapped_address(to);
+        let target = self.to_socket_family(to);
         for _ in 0..=SEND_RETRIES_MAX {
             let sent = self.socket.get_ref().send_to(datagram, target);
             if !matches!(&sent, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
@@ -155,7 +158,7 @@ impl Transport {
             }
             tokio::time::sleep(SEND_RETRY_DELAY).await;
         }
-        self.counters.send_blocked.add(1);
+        self.counters.blocked_sends.add(1);
     }
 
     fn count_sent(&self, to: SocketAddr, sent: io::Result<usize>) {
@@ -171,7 +174,7 @@ impl Transport {
         }
     }
 
-    fn mapped_address(&self, to: SocketAddr) -> SocketAddr {
+    fn to_socket_family(&self, to: SocketAddr) -> SocketAddr {
         match to.ip() {
             IpAddr::V4(ip) if self.is_ipv6 => (ip.to_ipv6_mapped(), to.port()).into(),
             _ => to,
@@ -182,7 +185,7 @@ impl Transport {
 /// Sends frames and membership messages through a [`Transport`], using its own buffer.
 pub(crate) struct Sender {
     transport: Arc<Transport>,
-    datagram: Vec<u8>,
+    datagram_buffer: Vec<u8>,
     message_id: u32,
 }
 
@@ -192,7 +195,7 @@ impl Sender {
             // Random, so that a restarted node does not reuse a message ID of its previous incarnation.
             message_id: StdRng::from_os_rng().next_u32(),
             transport,
-            datagram: Vec::new(),
+            datagram_buffer: Vec::new(),
         }
     }
 
@@ -200,36 +203,36 @@ impl Sender {
     /// reveal no more than one.
     pub(crate) async fn send_frame(&mut self, to: &[SocketAddr], frame: &[u8]) {
         if frame.len() + fragment::FRAME_HEADER.len() > self.transport.plaintext_bytes_max {
-            self.transport.counters.too_long.add(1);
+            self.transport.counters.dropped_too_long.add(1);
             let bytes = frame.len();
             warn!(bytes, "replication frame exceeds the maximum datagram size");
             return;
         }
         self.encrypt(&[fragment::FRAME_HEADER, frame]);
         for address in to {
-            self.transport.send(*address, &self.datagram).await;
+            self.transport.send(*address, &self.datagram_buffer).await;
         }
     }
 
     /// Sends one membership message, in fragments if need be.
     pub(crate) async fn send_message(&mut self, to: SocketAddr, message: &[u8]) {
         self.message_id = self.message_id.wrapping_add(1);
-        match fragment::split(message, self.message_id, self.transport.plaintext_bytes_max) {
+        match fragment::split_message(message, self.message_id, self.transport.plaintext_bytes_max) {
             Ok(pieces) => {
                 for (header, payload) in pieces {
                     self.encrypt(&[header.as_slice(), payload]);
-                    self.transport.send(to, &self.datagram).await;
+                    self.transport.send(to, &self.datagram_buffer).await;
                 }
             }
             Err(error) => {
-                self.transport.counters.too_long.add(1);
+                self.transport.counters.dropped_too_long.add(1);
                 warn!(%error, "failed to send membership message");
             }
         }
     }
 
     fn encrypt(&mut self, parts: &[&[u8]]) {
-        self.transport.encrypt(parts, &mut self.datagram);
+        self.transport.encrypt(parts, &mut self.datagram_buffer);
     }
 }
 
@@ -239,9 +242,9 @@ pub(crate) enum Received<'a> {
     /// A replication frame.
     Frame(&'a [u8]),
     /// The sender's address and a complete membership message.
-    Message(SocketAddr, Vec<u8>),
+    MembershipMessage(SocketAddr, Vec<u8>),
     /// The source of a membership message that may be a replay. Start a handshake with it to get its current state.
-    Unverified(SocketAddr),
+    UnverifiedSender(SocketAddr),
     /// Nothing to process: a dropped datagram, or a fragment of an incomplete message.
     Nothing,
 }
@@ -249,7 +252,7 @@ pub(crate) enum Received<'a> {
 /// The single receiver of a [`Transport`], which decrypts datagrams, rejects replays and reassembles messages.
 pub(crate) struct Receiver {
     transport: Arc<Transport>,
-    datagram: Box<[u8]>,
+    datagram_buffer: Box<[u8]>,
     reassembly: Reassembly,
     replay_guard: ReplayGuard,
     legacy_guard: LegacyReplayGuard,
@@ -260,9 +263,9 @@ impl Receiver {
     /// Creates the receiver of the replica `me`.
     pub(crate) fn new(transport: Arc<Transport>, me: &ReplicaId) -> Self {
         Self {
-            replay_guard: ReplayGuard::new(transport.sequence.incarnation()),
+            replay_guard: ReplayGuard::new(transport.sequencer.incarnation()),
             transport,
-            datagram: vec![0; RECEIVE_BYTES_MAX].into(),
+            datagram_buffer: vec![0; RECEIVE_BYTES_MAX].into(),
             reassembly: Reassembly::default(),
             legacy_guard: LegacyReplayGuard::new(me),
             rng: StdRng::from_os_rng(),
@@ -270,7 +273,7 @@ impl Receiver {
     }
 
     /// Sets whether any live member sends datagrams without sequence numbers.
-    pub(crate) fn set_legacy_peers(&mut self, has_legacy_peers: bool) {
+    pub(crate) fn set_has_legacy_peers(&mut self, has_legacy_peers: bool) {
         self.legacy_guard.has_legacy_peers = has_legacy_peers;
     }
 
@@ -285,18 +288,20 @@ impl Receiver {
     /// Returns the next datagram, or `None` if none is waiting.
     pub(crate) fn receive(&mut self, now: Duration) -> Option<Received<'_>> {
         let counters = &self.transport.counters;
-        let last_sent = self.transport.sequence.last_sequence();
+        let last_sent = self.transport.sequencer.last_sequence();
         let rejected = self.replay_guard.tick(last_sent, now);
-        counters.replayed.add(rejected.replayed);
-        counters.unverified.add(rejected.unverified);
-        if let Some(pending) = self.replay_guard.next_verified() {
-            let plaintext = self.datagram.get_mut(..pending.plaintext.len())?;
+        counters.dropped_replayed.add(rejected.replayed);
+        counters.dropped_unverified.add(rejected.unverified);
+        if let Some(pending) = self.replay_guard.pop_verified_datagram() {
+            let plaintext = self.datagram_buffer.get_mut(..pending.plaintext.len())?;
             plaintext.copy_from_slice(&pending.plaintext);
             let received = decode(plaintext, pending.from, &mut self.reassembly, counters, now);
             return Some(received);
         }
         let socket = &self.transport.socket;
-        let received = socket.try_io(Interest::READABLE, |socket| socket.recv_from(&mut self.datagram));
+        let received = socket.try_io(Interest::READABLE, |socket| {
+            socket.recv_from(&mut self.datagram_buffer)
+        });
         let (length, from) = match received {
             Ok(received) => received,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return None,
@@ -310,7 +315,7 @@ impl Receiver {
         counters.datagrams_received.add(1);
         counters.bytes_received.add(length as u64);
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
-        let datagram = self.datagram.get_mut(..length)?;
+        let datagram = self.datagram_buffer.get_mut(..length)?;
         let envelope = self.transport.envelope.load();
         let (stamp, plaintext) = match envelope.decrypt_sequenced(datagram) {
             Ok(opened) => opened,
@@ -348,17 +353,19 @@ fn decode<'a>(
     counters: &TransportCounters,
     now: Duration,
 ) -> Received<'a> {
-    match fragment::parse(plaintext) {
-        Ok(Content::Frame(frame)) => Received::Frame(frame),
-        Ok(Content::Message(message)) => Received::Message(from, message.to_vec()),
-        Ok(Content::Fragment(part)) => {
+    match fragment::parse_datagram_content(plaintext) {
+        Ok(DatagramContent::Frame(frame)) => Received::Frame(frame),
+        Ok(DatagramContent::Message(message)) => Received::MembershipMessage(from, message.to_vec()),
+        Ok(DatagramContent::Fragment(part)) => {
             let expired = reassembly.expired();
             let whole = reassembly.insert(from, part, now);
-            counters.incomplete.add(reassembly.expired() - expired);
-            whole.map_or(Received::Nothing, |message| Received::Message(from, message))
+            counters.dropped_incomplete.add(reassembly.expired() - expired);
+            whole.map_or(Received::Nothing, |message| {
+                Received::MembershipMessage(from, message)
+            })
         }
         Err(error) => {
-            counters.malformed.add(1);
+            counters.dropped_malformed.add(1);
             debug!(%from, %error, "gossip datagram rejected");
             Received::Nothing
         }
@@ -376,20 +383,20 @@ fn decode_legacy<'a>(
     let received = decode(plaintext, from, &mut guard.reassembly, counters, now);
     let is_unverified = match &received {
         Received::Frame(_) => !guard.has_legacy_peers,
-        Received::Message(_, message) if guard.has_local_id(message) => false,
-        Received::Message(_, message) if !LegacyReplayGuard::may_have_changes(message) => {
+        Received::MembershipMessage(_, message) if guard.contains_local_id(message) => false,
+        Received::MembershipMessage(_, message) if !LegacyReplayGuard::may_carry_state_changes(message) => {
             return Received::Nothing;
         }
-        Received::Message(..) => true,
-        Received::Unverified(_) | Received::Nothing => false,
+        Received::MembershipMessage(..) => true,
+        Received::UnverifiedSender(_) | Received::Nothing => false,
     };
     if !is_unverified {
         return received;
     }
-    counters.unverified.add(1);
-    let is_message = matches!(received, Received::Message(..));
+    counters.dropped_unverified.add(1);
+    let is_message = matches!(received, Received::MembershipMessage(..));
     if is_message && guard.allow_handshake(now) {
-        Received::Unverified(from)
+        Received::UnverifiedSender(from)
     } else {
         Received::Nothing
     }

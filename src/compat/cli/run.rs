@@ -68,12 +68,12 @@ released_struct! {
 
 impl RunArgs {
     pub fn load(&self) -> Result<Loaded, ConfigErrors> {
-        let loaded = self.current().load()?;
+        let loaded = self.current().load_config()?;
         Ok(Loaded {
             config: Config::without_loss(&loaded.config, &loaded.layer)?,
             layer: loaded.layer,
-            findings: loaded.findings,
-            summary: loaded.summary,
+            findings: loaded.kong_conversion_warnings,
+            summary: loaded.conversion_summary,
         })
     }
 

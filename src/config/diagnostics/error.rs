@@ -99,8 +99,8 @@ impl fmt::Display for ConfigError {
 pub struct ConfigErrors {
     errors: Vec<ConfigError>,
     /// The path of each error.
-    paths: Vec<KeyPath>,
-    omitted: usize,
+    error_key_paths: Vec<KeyPath>,
+    omitted_count: usize,
 }
 
 impl ConfigErrors {
@@ -113,13 +113,13 @@ impl ConfigErrors {
     /// Returns the errors with the paths of their values. The path is empty for an error that arose before parsing.
     #[doc(hidden)]
     pub fn with_paths(&self) -> impl Iterator<Item = (&KeyPath, &ConfigError)> {
-        self.paths.iter().zip(&self.errors)
+        self.error_key_paths.iter().zip(&self.errors)
     }
 
     /// Returns the number of errors beyond the first 100.
     #[must_use]
     pub fn omitted(&self) -> usize {
-        self.omitted
+        self.omitted_count
     }
 }
 
@@ -127,8 +127,8 @@ impl From<ConfigError> for ConfigErrors {
     fn from(error: ConfigError) -> Self {
         Self {
             errors: vec![error],
-            paths: vec![KeyPath::default()],
-            omitted: 0,
+            error_key_paths: vec![KeyPath::default()],
+            omitted_count: 0,
         }
     }
 }
@@ -141,8 +141,8 @@ impl fmt::Display for ConfigErrors {
             }
             write!(f, "{error}")?;
         }
-        if self.omitted > 0 {
-            write!(f, "\nand {} more", self.omitted)?;
+        if self.omitted_count > 0 {
+            write!(f, "\nand {} more", self.omitted_count)?;
         }
         Ok(())
     }
@@ -193,8 +193,8 @@ impl ErrorCollector {
         let (errors, paths): (Vec<_>, _) = errors.into_iter().unzip();
         (!errors.is_empty()).then_some(ConfigErrors {
             errors,
-            paths,
-            omitted,
+            error_key_paths: paths,
+            omitted_count: omitted,
         })
     }
 }

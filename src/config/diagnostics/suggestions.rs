@@ -19,7 +19,7 @@ const KEY_SYNONYMS: [(&str, &[&str]); 11] = [
 ];
 
 /// Returns the key among `known` that means the same as `unknown`.
-pub(crate) fn synonym(unknown: &str, known: &[&str]) -> Option<&'static str> {
+pub(crate) fn find_key_synonym(unknown: &str, known: &[&str]) -> Option<&'static str> {
     let mut synonyms = KEY_SYNONYMS.iter();
     let found = synonyms.find(|(key, others)| known.contains(key) && others.contains(&unknown));
     found.map(|(key, _)| *key)

@@ -52,7 +52,7 @@ impl Argument {
 
     fn from_key(path: Vec<&'static str>, key: &Key) -> Option<Self> {
         let variable = match (key.flag, key.env_var) {
-            (Some(flag), _) => variable_name(flag.name),
+            (Some(flag), _) => env_var_for_flag(flag.name),
             (None, variable) => variable?.to_owned(),
         };
         Some(Self {
@@ -60,7 +60,7 @@ impl Argument {
             flag: key.flag.map(|flag| flag.name),
             variable,
             value_name: key.flag.map_or("", |flag| flag.value_name),
-            help: help(key),
+            help: help_text(key),
             values: match key.value_type {
                 ValueType::Boolean => ArgumentValues::Switch,
                 ValueType::List(_) | ValueType::ObjectList(_) => ArgumentValues::Many,
@@ -93,13 +93,13 @@ fn collect_arguments(section: &Settings, prefix: &[&'static str], arguments: &mu
 }
 
 /// Returns the name of the environment variable that is equivalent to `flag`.
-pub(crate) fn variable_name(flag: &str) -> String {
+pub(crate) fn env_var_for_flag(flag: &str) -> String {
     let name = flag.trim_start_matches("--").replace('-', "_");
     format!("WEIR_{}", name.to_uppercase())
 }
 
 /// Returns the help text of `key`, with its default appended unless the key is secret or the text already has it.
-fn help(key: &Key) -> String {
+fn help_text(key: &Key) -> String {
     let default = match key.if_absent {
         IfAbsent::Required => "none".to_owned(),
         IfAbsent::Default(value) => value.to_owned(),

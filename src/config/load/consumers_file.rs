@@ -34,8 +34,8 @@ impl Layer {
     /// The text is empty, too large, not YAML, or has other keys. The consumers are not validated here.
     pub fn add_consumers(&mut self, name: &str, text: &str) -> Result<(), ConfigErrors> {
         let bounds = crate::yaml::Bounds {
-            bytes: CONSUMERS_FILE_BYTES_MAX,
-            nodes: YAML_NODES_MAX,
+            bytes_max: CONSUMERS_FILE_BYTES_MAX,
+            nodes_max: YAML_NODES_MAX,
         };
         let root = yaml_parser::parse(name, text, bounds)?;
         let invalid = |origin: &Origin| {

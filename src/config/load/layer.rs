@@ -34,7 +34,7 @@ impl Layer {
     /// The text is too large, is not YAML, is nested too deeply, or is not a mapping, which a merge would otherwise treat as an
     /// empty file. Keys and values are not validated here.
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
-        let root = yaml_parser::parse(name, text, yaml_parser::FILE_BOUNDS)?;
+        let root = yaml_parser::parse(name, text, yaml_parser::FILE_SIZE_LIMITS)?;
         if let Some(error) = detect_foreign_format(&root) {
             return Err(error.into());
         }
@@ -62,7 +62,7 @@ impl Layer {
 
     /// Sets a list of values by its path.
     pub fn set_list(&mut self, path: &[&str], origin: &Origin, texts: &[String]) {
-        self.root.insert_at(path, Node::scalars(origin, texts));
+        self.root.insert_at(path, Node::scalar_list(origin, texts));
     }
 
     /// Sets the single rule that `--limit` and `--limit-by` define. It is named `default`, and applies to every request.
@@ -77,7 +77,7 @@ impl Layer {
         let mut rule = Node::map(origin.clone());
         rule.insert_at(&["name"], Node::scalar(origin.clone(), "default"));
         if !texts.is_empty() || keys.iter().all(|(key, ..)| *key == "by") {
-            rule.insert_at(&["windows"], Node::scalars(&origin, texts));
+            rule.insert_at(&["windows"], Node::scalar_list(&origin, texts));
         }
         for (key, origin, text) in keys {
             rule.insert_at(&[key], Node::scalar(origin.clone(), text));
@@ -89,7 +89,7 @@ impl Layer {
     pub fn set_upstream(&mut self, origin: Origin, targets: &[String]) {
         let mut upstream = Node::map(origin.clone());
         upstream.insert_at(&["name"], Node::scalar(origin.clone(), "default"));
-        upstream.insert_at(&["targets"], Node::scalars(&origin, targets));
+        upstream.insert_at(&["targets"], Node::scalar_list(&origin, targets));
         self.root
             .insert_at(&["upstreams"], Node::list(origin, vec![upstream]));
     }

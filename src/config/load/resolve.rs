@@ -14,7 +14,7 @@ use crate::sections::names::NameRegistry;
 use crate::sections::observability::{access_log, log, tracing};
 use crate::sections::replication::{bounded, cluster, sync};
 use crate::sections::server::{admin, kubernetes, listeners, node_id, proxy, reload};
-use crate::sections::syntax::path;
+use crate::sections::syntax::parse_file_path;
 use crate::sections::traffic;
 use crate::{Config, load};
 
@@ -24,7 +24,7 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
     let mut root = Section::open(&layer.root, KeyPath::default(), &report);
     let node_id = node_id::read(&mut root, surroundings, &report);
     let mut names = NameRegistry::default();
-    let (listen, forward_auth) = listeners::read(&mut root, &mut names.listeners, &report);
+    let (listen, forward_auth) = listeners::read(&mut root, &mut names.listener_locations, &report);
     names.is_forward_auth_only = !listen.is_empty() && forward_auth.len() == listen.len();
     let admin = admin::read(&mut root, &listen, &report);
     let cluster = cluster::read(&mut root, surroundings, &report);
@@ -52,12 +52,14 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
     limits.rules = traffic.rules;
     limits.rules.extend(ratelimit.rules().map(Into::into));
     let snapshot_at = root.locate("limits").child("snapshot");
-    snapshot::check_restorable(&snapshot_at, &limits, &sync, &report);
-    let consumers_file = root.value("consumers_file", path).map(|found| found.value);
+    snapshot::check_snapshot_restorable(&snapshot_at, &limits, &sync, &report);
+    let consumers_file = root
+        .value("consumers_file", parse_file_path)
+        .map(|found| found.value);
     let (proxy, address_header) = proxy::read(&mut root, surroundings);
     let access_log = access_log::read(&mut root);
     let tracing = tracing::read(&mut root);
-    listeners::check_proxy_trust(&listen, &forward_auth, &proxy, &report);
+    listeners::check_trusted_proxies_set(&listen, &forward_auth, &proxy, &report);
     let log = log::read(&mut root);
     let reload = reload::read(&mut root);
     root.finish();

@@ -9,7 +9,7 @@ use crate::sections::root::ROOT;
 use crate::text::scalars::sanitize_for_message;
 
 /// Returns the problem and the remedy for `error` in `text`.
-pub(crate) fn explain(error: &ScanError, text: &str) -> (String, &'static str) {
+pub(crate) fn problem_and_remedy(error: &ScanError, text: &str) -> (String, &'static str) {
     let lines: Vec<_> = text.lines().take(error.marker().line()).collect();
     let (line, above) = lines
         .split_last()
@@ -38,7 +38,7 @@ pub(crate) fn explain(error: &ScanError, text: &str) -> (String, &'static str) {
 }
 
 fn remedy(error: &ScanError, line: &str) -> &'static str {
-    const INDENTATION: &str =
+    const INDENTATION_REMEDY: &str =
         "indent the keys of a mapping, and the `- ` items of a list, by the same amount";
     let value = Line::new(line).value;
     let rest: String = line.chars().skip(error.marker().col()).take(2).collect();
@@ -77,7 +77,7 @@ fn remedy(error: &ScanError, line: &str) -> &'static str {
         | ErrorKind::InvalidIndentation
         | ErrorKind::ExpectedBlockMappingKey
         | ErrorKind::ExpectedBlockSequenceEntry
-        | ErrorKind::BlockSequenceEntryNotAllowed => INDENTATION,
+        | ErrorKind::BlockSequenceEntryNotAllowed => INDENTATION_REMEDY,
         _ => "",
     }
 }
@@ -85,7 +85,7 @@ fn remedy(error: &ScanError, line: &str) -> &'static str {
 /// A line in block style: `- key: value`, where each part is optional.
 struct Line<'t> {
     /// The column after the indentation and dashes.
-    column: usize,
+    indent: usize,
     is_list_item: bool,
     key: Option<&'t str>,
     value: &'t str,
@@ -103,7 +103,7 @@ impl<'t> Line<'t> {
         let entry = content.split_once(':').filter(is_key);
         let value = entry.map_or(content, |(_, value)| value);
         Self {
-            column: line.len() - content.len(),
+            indent: line.len() - content.len(),
             is_list_item: item.is_some(),
             key: entry.map(|(key, _)| key),
             value: value.split('#').next().unwrap_or_default().trim(),
@@ -114,7 +114,7 @@ impl<'t> Line<'t> {
 /// Returns the part of `line` that is safe to show.
 fn safe_excerpt(line: &Line<'_>, above: &[&str]) -> Option<String> {
     let dash = if line.is_list_item { "- " } else { "" };
-    let setting = setting_of(line, above).filter(|values| values.secret_format().is_none());
+    let setting = setting_type_at_line(line, above).filter(|values| values.secret_format().is_none());
     // Further keys and the credentials of URLs may be secrets.
     let is_single = !line.value.contains(['{', '@', '?'])
         && (!line.value.contains(": ") || (line.key == Some("by") && line.value.matches(':').count() == 1));
@@ -130,12 +130,12 @@ fn safe_excerpt(line: &Line<'_>, above: &[&str]) -> Option<String> {
 }
 
 /// Finds the setting of `line` by the indentation of the lines `above` it.
-fn setting_of(line: &Line<'_>, above: &[&str]) -> Option<ValueType> {
-    let (mut keys, mut column) = (Vec::from_iter(line.key), line.column);
+fn setting_type_at_line(line: &Line<'_>, above: &[&str]) -> Option<ValueType> {
+    let (mut keys, mut column) = (Vec::from_iter(line.key), line.indent);
     for parent in above.iter().rev().map(|line| Line::new(line)) {
-        if let Some(key) = parent.key.filter(|_| parent.column < column) {
+        if let Some(key) = parent.key.filter(|_| parent.indent < column) {
             keys.push(key);
-            column = parent.column;
+            column = parent.indent;
         }
     }
     let mut keys = keys.into_iter().rev();

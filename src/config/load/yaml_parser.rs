@@ -27,9 +27,9 @@ const MERGE_KEY: &str = "<<";
 const INTERNED_STRINGS_MAX: usize = 1024;
 
 /// The size bounds of a configuration file.
-pub(crate) const FILE_BOUNDS: Bounds = Bounds {
-    bytes: FILE_BYTES_MAX,
-    nodes: YAML_NODES_MAX,
+pub(crate) const FILE_SIZE_LIMITS: Bounds = Bounds {
+    bytes_max: FILE_BYTES_MAX,
+    nodes_max: YAML_NODES_MAX,
 };
 
 /// Parses one YAML document. An empty document yields an empty map.
@@ -37,7 +37,7 @@ pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError
     let documents = parse_documents(name, text, bounds)?;
     if let Some(second) = documents.get(1) {
         return Err(ConfigError::new(
-            second.start.clone(),
+            second.start_origin.clone(),
             "multiple YAML documents are not supported",
             "use one document per file",
         ));
@@ -49,7 +49,7 @@ pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError
 /// One YAML document of a file.
 pub struct Document {
     /// The start of the document: its `---` marker, if it has one.
-    pub start: Origin,
+    pub start_origin: Origin,
     /// The content of the document; an empty map if it has none.
     pub root: Node,
 }
@@ -58,7 +58,7 @@ pub struct Document {
 pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Document>, ConfigError> {
     let mut builder = TreeBuilder::new(name);
     let mut budget = Budget::new(bounds);
-    if let Err(exceeded) = budget.begin_text(text) {
+    if let Err(exceeded) = budget.count_text_bytes(text) {
         return Err(ConfigError::new(builder.origin(1, 1), exceeded.to_string(), ""));
     }
     for next in Parser::new_from_str(text) {
@@ -79,7 +79,7 @@ struct OpenCollection {
     pending_key: Option<(Arc<str>, Origin)>,
     /// The maps that `<<` merges into this one. Its own keys take precedence, and then the earliest map.
     merged_maps: Vec<Node>,
-    anchor: usize,
+    anchor_id: usize,
 }
 
 impl OpenCollection {
@@ -113,13 +113,13 @@ fn shrink<T>(items: &mut Vec<T>) {
 }
 
 /// Returns the maps in the value of a merge key, which must be a map or a list of maps.
-fn merge_sources(node: Node) -> Result<Vec<Node>, ConfigError> {
+fn maps_to_merge(node: Node) -> Result<Vec<Node>, ConfigError> {
     let is_map = |node: &Node| matches!(node.value, Value::Map(_));
     match node.value {
         Value::Map(_) => Ok(vec![node]),
         Value::List(nodes) if nodes.iter().all(is_map) => Ok(nodes),
         _ => Err(ConfigError {
-            problem: format!("`{MERGE_KEY}` expects a mapping, found {}", node.kind()),
+            problem: format!("`{MERGE_KEY}` expects a mapping, found {}", node.describe_kind()),
             origin: node.origin,
             key: String::new(),
             remedy: format!("use an alias of a mapping (`{MERGE_KEY}: *name`), or a list of such aliases"),
@@ -129,7 +129,7 @@ fn merge_sources(node: Node) -> Result<Vec<Node>, ConfigError> {
 
 /// Builds the tree from events without recursion.
 struct TreeBuilder {
-    file: Arc<str>,
+    file_name: Arc<str>,
     stack: Vec<OpenCollection>,
     documents: Vec<Document>,
     /// The start of the current document.
@@ -141,7 +141,7 @@ struct TreeBuilder {
 impl TreeBuilder {
     fn new(name: &str) -> Self {
         Self {
-            file: name.into(),
+            file_name: name.into(),
             stack: Vec::new(),
             documents: Vec::new(),
             document_start: Origin::Nowhere,
@@ -154,7 +154,7 @@ impl TreeBuilder {
         match event {
             Event::Scalar(text, style, anchor, tag) => {
                 self.reject_tag(tag.is_some(), &origin)?;
-                let value = self.scalar(&text, style);
+                let value = self.parse_scalar(&text, style);
                 self.finish_node(Node { origin, value }, anchor)
             }
             Event::SequenceStart(_, anchor, tag) => {
@@ -169,7 +169,7 @@ impl TreeBuilder {
             }
             Event::SequenceEnd | Event::MappingEnd => match self.stack.pop() {
                 Some(open) => {
-                    let anchor = open.anchor;
+                    let anchor = open.anchor_id;
                     self.finish_node(open.close(), anchor)
                 }
                 None => Ok(()),
@@ -184,7 +184,7 @@ impl TreeBuilder {
     }
 
     /// Converts a scalar. A plain `~`, `null` or empty scalar is null (YAML 1.2 core schema, 10.3.2).
-    fn scalar(&mut self, text: &str, style: ScalarStyle) -> Value {
+    fn parse_scalar(&mut self, text: &str, style: ScalarStyle) -> Value {
         if style == ScalarStyle::Plain && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
             return Value::Null;
         }
@@ -201,7 +201,7 @@ impl TreeBuilder {
             node,
             pending_key: None,
             merged_maps: Vec::new(),
-            anchor,
+            anchor_id: anchor,
         });
     }
 
@@ -210,13 +210,13 @@ impl TreeBuilder {
         if anchor > 0 {
             self.anchors.insert(anchor, node.clone());
         }
-        self.attach(node)
+        self.attach_to_parent(node)
     }
 
-    fn attach(&mut self, node: Node) -> Result<(), ConfigError> {
+    fn attach_to_parent(&mut self, node: Node) -> Result<(), ConfigError> {
         let Some(open) = self.stack.last_mut() else {
             self.documents.push(Document {
-                start: self.document_start.clone(),
+                start_origin: self.document_start.clone(),
                 root: match node.value {
                     Value::Null => Node::map(node.origin),
                     _ => node,
@@ -227,7 +227,7 @@ impl TreeBuilder {
         match (&mut open.node.value, open.pending_key.take()) {
             (Value::List(nodes), _) => nodes.push(node),
             (Value::Map(_), Some((key, _))) if *key == *MERGE_KEY => {
-                open.merged_maps.append(&mut merge_sources(node)?);
+                open.merged_maps.append(&mut maps_to_merge(node)?);
             }
             (Value::Map(entries), Some((key, key_origin))) => entries.push(MapEntry {
                 key,
@@ -239,7 +239,7 @@ impl TreeBuilder {
                 _ => {
                     return Err(ConfigError::new(
                         node.origin.clone(),
-                        format!("expected a string as key, found {}", node.kind()),
+                        format!("expected a string as key, found {}", node.describe_kind()),
                         "use `name: value`",
                     ));
                 }
@@ -257,7 +257,7 @@ impl TreeBuilder {
                 "replace the alias with a value",
             ));
         };
-        self.attach(node.clone())
+        self.attach_to_parent(node.clone())
     }
 
     fn reject_tag(&self, tagged: bool, origin: &Origin) -> Result<(), ConfigError> {
@@ -272,7 +272,7 @@ impl TreeBuilder {
     }
 
     fn syntax_error(&self, error: &ScanError, text: &str) -> ConfigError {
-        let (problem, remedy) = super::yaml_errors::explain(error, text);
+        let (problem, remedy) = super::yaml_errors::problem_and_remedy(error, text);
         ConfigError::new(self.origin_of(*error.marker()), problem, remedy)
     }
 
@@ -282,7 +282,7 @@ impl TreeBuilder {
 
     fn origin(&self, line: usize, column: usize) -> Origin {
         Origin::File {
-            file: self.file.clone(),
+            file: self.file_name.clone(),
             line,
             column,
         }

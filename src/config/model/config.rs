@@ -17,7 +17,7 @@ use super::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use super::server::{AdminConfig, DnsConfig, ReloadConfig};
 use crate::PemSource;
 use crate::model::counter_names::CounterNames;
-use crate::model::extensions::Extensions;
+use crate::model::extensions::ExtraRouteAndConsumerSettings;
 use crate::model::proxy::DownstreamConfig;
 use crate::model::routes::route::{RouteConfig, RoutingConfig};
 use crate::model::rules::definition::RuleDefinition;
@@ -75,7 +75,7 @@ pub struct Config {
     /// The names under which rate limits count the routes and upstreams that are generated from Kubernetes objects.
     pub counter_names: CounterNames,
     /// The newer settings of routes and consumers, which cannot be added to the public `RouteConfig` and `Consumer` structs.
-    pub extensions: Extensions,
+    pub extensions: ExtraRouteAndConsumerSettings,
     /// The files that secrets were read from.
     pub secret_files: Vec<PathBuf>,
     /// Whether the size of the counter table follows the memory budget.
@@ -152,7 +152,7 @@ impl Config {
 
     /// Returns whether any rule starts in a mode that shares its counters with peers.
     #[must_use]
-    pub fn shares_counters(&self) -> bool {
+    pub fn has_replicated_rules(&self) -> bool {
         let mut rules = self.limits.rules.iter();
         rules.any(|rule| rule.mode.unwrap_or(self.sync.mode) != SyncMode::Local)
     }

@@ -35,20 +35,20 @@ impl CounterNames {
 
     /// Returns the key of `route` for `by: route`.
     #[must_use]
-    pub fn route_key<'n>(&'n self, route: &'n str) -> &'n str {
+    pub fn route_counter_key<'n>(&'n self, route: &'n str) -> &'n str {
         self.routes.get(route).map_or(route, String::as_str)
     }
 
     /// Returns the key of `upstream` for `by: upstream`.
     #[must_use]
-    pub fn upstream_key<'n>(&'n self, upstream: &'n str) -> &'n str {
+    pub fn upstream_counter_key<'n>(&'n self, upstream: &'n str) -> &'n str {
         let names = self.upstreams.get(upstream);
         names.map_or(upstream, |names| &names.counter_key)
     }
 
     /// Returns the group of the upstreams that share their rules with `upstream`.
     #[must_use]
-    pub fn upstream_group<'n>(&'n self, upstream: &'n str) -> &'n str {
+    pub fn upstream_rule_group<'n>(&'n self, upstream: &'n str) -> &'n str {
         self.upstreams
             .get(upstream)
             .map_or(upstream, |names| &names.rule_group)

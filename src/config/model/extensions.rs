@@ -10,7 +10,7 @@ use super::routes::route::RouteConfig;
 
 /// Newer settings of routes and consumers. Adding them to the public `RouteConfig` and `Consumer` structs would break the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Extensions {
+pub struct ExtraRouteAndConsumerSettings {
     /// The expiry times of API keys, from `consumers[].keys[].expires`.
     pub key_expiries: KeyExpiries,
     /// The routes with `respond.quota`.
@@ -21,7 +21,7 @@ pub struct Extensions {
     pub(crate) llm_routes: BTreeMap<String, LlmConfig>,
 }
 
-impl Extensions {
+impl ExtraRouteAndConsumerSettings {
     /// Returns whether `route` responds with the caller's quota.
     #[must_use]
     pub fn is_quota_route(&self, route: &RouteConfig) -> bool {

@@ -56,7 +56,7 @@ pub struct GatewayServiceConfig {
 #[non_exhaustive]
 pub struct TenancyConfig {
     /// Whether only the namespace with the oldest route for a host may use it.
-    pub exclusive_hosts: bool,
+    pub has_one_namespace_per_host: bool,
     /// The hosts on which namespaces are not isolated from each other.
     pub shared_hosts: Vec<String>,
     /// The annotation and label keys that a Gateway may set on its Service.

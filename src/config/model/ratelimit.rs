@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use weir_rules::{Period, Rule};
 
-use crate::text::format::Redacted;
+use crate::text::format::RedactedSecret;
 
 /// A domain of the rate limit service, with its tree of descriptors.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl std::fmt::Debug for RatelimitConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("RatelimitConfig")
             .field("listen", &self.listen)
-            .field("token", &Redacted(self.token.is_some()))
+            .field("token", &RedactedSecret(self.token.is_some()))
             .field("insecure", &self.insecure)
             .field("domains", &self.domains)
             .finish()

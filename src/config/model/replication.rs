@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use weir_rules::{NoSharePolicy, SendThresholds, SyncMode};
+use weir_rules::{GossipSendThresholds, NoSharePolicy, SyncMode};
 
-use crate::text::format::Redacted;
+use crate::text::format::RedactedSecret;
 
 /// Membership and the gossip transport.
 #[derive(Clone, PartialEq, Eq)]
@@ -45,9 +45,9 @@ impl fmt::Debug for ClusterConfig {
             .field("seeds", &self.seeds)
             .field("dns", &self.dns)
             .field("key_file", &self.key_file)
-            .field("key", &Redacted(self.key.is_some()))
+            .field("key", &RedactedSecret(self.key.is_some()))
             .field("insecure_gossip", &self.insecure_gossip)
-            .field("identity_secret", &Redacted(self.identity_secret.is_some()))
+            .field("identity_secret", &RedactedSecret(self.identity_secret.is_some()))
             .field("gossip_interval", &self.gossip_interval)
             .field("join_grace", &self.join_grace)
             .finish()
@@ -62,7 +62,7 @@ pub struct SyncConfig {
     /// The interval at which nonurgent counter changes are sent.
     pub tick: Duration,
     /// The thresholds that decide whether a counter change is sent immediately or held back.
-    pub significance: SendThresholds,
+    pub significance: GossipSendThresholds,
     /// The minimum node count that is assumed when deciding whether a change is urgent.
     pub min_replicas: u32,
     /// The maximum size of a datagram in bytes, after encryption.
@@ -96,7 +96,7 @@ pub struct BoundedConfig {
     pub strict_start: bool,
     /// The behavior of a node that has no share of a window.
     pub when_without_share: NoSharePolicy,
-    /// Allows windows above [`LONG_WINDOW`](crate::LONG_WINDOW).
+    /// Allows windows above [`LONG_WINDOW_THRESHOLD`](crate::LONG_WINDOW_THRESHOLD).
     pub allow_long_windows: bool,
     /// Whether a restarted node may assume that its previous process has stopped.
     pub retire_on_restart: bool,

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::text::format::Redacted;
+use crate::text::format::RedactedSecret;
 
 /// The admin API's listener.
 #[derive(Clone, PartialEq, Eq)]
@@ -19,7 +19,7 @@ impl fmt::Debug for AdminConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AdminConfig")
             .field("listen", &self.listen)
-            .field("token", &Redacted(self.token.is_some()))
+            .field("token", &RedactedSecret(self.token.is_some()))
             .finish()
     }
 }

@@ -5,7 +5,7 @@ use weir_rules::Selector;
 
 use crate::Config;
 use crate::sections::rules::json::digest_texts;
-use crate::text::format::hex;
+use crate::text::format::encode_hex;
 
 impl Config {
     /// Returns the key for hashing client identities: the first 16 bytes of SHA-256 over the label `weir identity v1`, the
@@ -16,7 +16,7 @@ impl Config {
     #[must_use]
     pub fn identity_key(&self) -> [u8; 16] {
         let secret = self.cluster.identity_secret.as_deref().unwrap_or("");
-        let hash = hash(&["weir identity v1", &self.cluster.id, secret]);
+        let hash = hash_parts(&["weir identity v1", &self.cluster.id, secret]);
         let (key, _) = hash.split_first_chunk().expect("32 bytes hold 16");
         *key
     }
@@ -27,7 +27,7 @@ impl Config {
     /// `identity_keys_differ`.
     #[must_use]
     pub fn digest(&self) -> String {
-        let key = hex(&self.identity_key());
+        let key = encode_hex(&self.identity_key());
         let who = |who: &Selector| selector_digest(who, &key);
         let rules = digest_texts(&self.limits.rules, who);
         let skew = self.bounded.skew.as_millis().to_string();
@@ -44,7 +44,7 @@ impl Config {
             &deny,
         ];
         parts.extend(rules.iter().map(String::as_str));
-        hex(&hash(&parts)[..8]) + &hex(&hash(&["weir identity digest", &key])[..4])
+        encode_hex(&hash_parts(&parts)[..8]) + &encode_hex(&hash_parts(&["weir identity digest", &key])[..4])
     }
 }
 
@@ -53,8 +53,8 @@ impl Config {
 fn selector_digest(selector: &Selector, identity_key: &str) -> String {
     match selector {
         Selector::Header(name, value) => {
-            let hash = hash(&["weir secret digest", identity_key, value]);
-            format!("header:{name}={}", hex(&hash[..1]))
+            let hash = hash_parts(&["weir secret digest", identity_key, value]);
+            format!("header:{name}={}", encode_hex(&hash[..1]))
         }
         other => other.to_string(),
     }
@@ -63,14 +63,14 @@ fn selector_digest(selector: &Selector, identity_key: &str) -> String {
 /// Returns whether two configuration digests show different identity keys, in which case the nodes count one client as two.
 #[must_use]
 pub fn identity_keys_differ(one: &str, other: &str) -> bool {
-    fn identity_part(digest: &str) -> Option<&str> {
+    fn identity_key_digits(digest: &str) -> Option<&str> {
         digest.get(16..).filter(|digits| !digits.is_empty())
     }
-    matches!((identity_part(one), identity_part(other)), (Some(one), Some(other)) if one != other)
+    matches!((identity_key_digits(one), identity_key_digits(other)), (Some(one), Some(other)) if one != other)
 }
 
 /// Returns the SHA-256 of `parts`, each preceded by its length.
-pub(crate) fn hash(parts: &[impl AsRef<[u8]>]) -> [u8; 32] {
+pub(crate) fn hash_parts(parts: &[impl AsRef<[u8]>]) -> [u8; 32] {
     let mut hasher = Sha256::new();
     for part in parts {
         let part = part.as_ref();

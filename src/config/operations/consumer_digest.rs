@@ -7,9 +7,9 @@ use std::collections::HashMap;
 
 use weir_auth::{Consumer, Credential, CredentialKind, HtpasswdUser, Issuer, KeyExpiries};
 
-use super::cluster_digest::hash;
+use super::cluster_digest::hash_parts;
 use crate::Config;
-use crate::text::format::hex;
+use crate::text::format::encode_hex;
 
 type Sha256Hash = [u8; 32];
 
@@ -34,15 +34,15 @@ impl Config {
             let list = lists
                 .entry(users.as_ptr())
                 .or_insert_with(|| hash_htpasswd(users));
-            Some(hash(&[route.name.as_bytes(), &list[..]]))
+            Some(hash_parts(&[route.name.as_bytes(), &list[..]]))
         }));
-        let digest = hash(&[
+        let digest = hash_parts(&[
             &b"weir credentials v1"[..],
             &self.identity_key(),
             &consumers,
             &users,
         ]);
-        Some(hex(&digest[..DIGEST_BYTES]))
+        Some(encode_hex(&digest[..DIGEST_BYTES]))
     }
 }
 
@@ -50,7 +50,7 @@ impl Config {
 fn hash_unordered<E: AsRef<[u8]> + Ord>(elements: impl IntoIterator<Item = E>) -> Sha256Hash {
     let mut elements: Vec<_> = elements.into_iter().collect();
     elements.sort_unstable();
-    hash(&elements)
+    hash_parts(&elements)
 }
 
 fn hash_consumer(consumer: &Consumer, expiries: &KeyExpiries) -> Sha256Hash {
@@ -62,7 +62,7 @@ fn hash_consumer(consumer: &Consumer, expiries: &KeyExpiries) -> Sha256Hash {
         credentials,
         issuers,
     } = consumer;
-    hash(&[
+    hash_parts(&[
         name.as_bytes(),
         id.as_deref().unwrap_or_default().as_bytes(),
         custom_id.as_deref().unwrap_or_default().as_bytes(),
@@ -78,7 +78,7 @@ fn hash_credential(credential: &Credential, expiries: &KeyExpiries) -> Sha256Has
         CredentialKind::Basic(username) => username,
     };
     let expires = expiries.get(&credential.hash).map_or(u64::MAX, |time| time.0);
-    hash(&[
+    hash_parts(&[
         username.as_bytes(),
         credential.hash.bytes(),
         &expires.to_be_bytes(),
@@ -89,20 +89,20 @@ fn hash_credential(credential: &Credential, expiries: &KeyExpiries) -> Sha256Has
 fn hash_issuer(issuer: &Issuer) -> Sha256Hash {
     let url = issuer.published.as_ref().map(ToString::to_string);
     let claims = issuer.claims.iter();
-    hash(&[
+    hash_parts(&[
         issuer.name.as_bytes(),
         &hash_unordered(issuer.keys.iter().map(|key| *key.fingerprint())),
         url.unwrap_or_default().as_bytes(),
         issuer.algorithm.unwrap_or_default().as_bytes(),
         &hash_unordered(&issuer.audiences),
         &hash_unordered(
-            claims.map(|claim| hash(&[claim.name().as_bytes(), &hash_unordered(claim.values())])),
+            claims.map(|claim| hash_parts(&[claim.name().as_bytes(), &hash_unordered(claim.values())])),
         ),
     ])
 }
 
 fn hash_htpasswd(users: &[HtpasswdUser]) -> Sha256Hash {
-    hash_unordered(users.iter().map(|user| hash(&[user.name(), user.hash()])))
+    hash_unordered(users.iter().map(|user| hash_parts(&[user.name(), user.hash()])))
 }
 
 #[cfg(test)]
@@ -116,7 +116,7 @@ mod tests {
 
     use super::*;
 
-    fn document() -> Value {
+    fn sample_config_json() -> Value {
         let key = |text: &str| CredentialHash::of_key(text.as_bytes()).to_string();
         let route = |name: &str| {
             json!({"name": name, "path_prefix": format!("/{name}"), "respond": {"status": 200},
@@ -137,20 +137,22 @@ mod tests {
         })
     }
 
-    fn digest(document: &Value) -> Option<String> {
+    fn credentials_digest_of(document: &Value) -> Option<String> {
         let config = Config::from_yaml("test", &document.to_string());
         config
             .unwrap_or_else(|errors| panic!("{errors}"))
             .credentials_digest()
     }
 
-    fn shuffle(value: &mut Value, draws: &mut impl Iterator<Item = usize>) {
+    fn shuffle_json(value: &mut Value, draws: &mut impl Iterator<Item = usize>) {
         match value {
             Value::Array(elements) => {
                 elements.sort_by_cached_key(|_| draws.next());
-                elements.iter_mut().for_each(|element| shuffle(element, draws));
+                elements
+                    .iter_mut()
+                    .for_each(|element| shuffle_json(element, draws));
             }
-            Value::Object(entries) => entries.values_mut().for_each(|entry| shuffle(entry, draws)),
+            Value::Object(entries) => entries.values_mut().for_each(|entry| shuffle_json(entry, draws)),
             _ => {}
         }
     }
@@ -160,18 +162,18 @@ mod tests {
 
         #[test]
         fn order_and_other_settings_do_not_matter(draws in prop::collection::vec(any::<usize>(), 40)) {
-            let mut other = document();
-            shuffle(&mut other, &mut draws.into_iter());
+            let mut other = sample_config_json();
+            shuffle_json(&mut other, &mut draws.into_iter());
             other["node_id"] = json!("b");
             other["rules"] = json!([{"name": "r", "windows": "5/minute"}]);
-            prop_assert_eq!(digest(&other), digest(&document()));
+            prop_assert_eq!(credentials_digest_of(&other), credentials_digest_of(&sample_config_json()));
         }
     }
 
     #[test]
     fn every_change_of_access_and_the_identity_secret_change_the_digest() {
         let other = json!(CredentialHash::of_key(b"other").to_string());
-        let mut seen = HashSet::from([digest(&document())]);
+        let mut seen = HashSet::from([credentials_digest_of(&sample_config_json())]);
         for (pointer, value) in [
             ("/cluster/identity_secret", json!("two")),
             ("/consumers", json!([])),
@@ -192,20 +194,23 @@ mod tests {
             ("/routes/1/basic_auth/users", json!("ann:{PLAIN}a")),
             ("/routes/1/basic_auth/users/0", json!("ann:{PLAIN}c")),
         ] {
-            let mut changed = document();
+            let mut changed = sample_config_json();
             *changed.pointer_mut(pointer).unwrap() = value;
-            assert!(seen.insert(digest(&changed)), "{pointer}");
+            assert!(seen.insert(credentials_digest_of(&changed)), "{pointer}");
         }
     }
 
     #[test]
     fn the_digest_of_a_configuration_never_changes() {
-        assert_eq!(digest(&document()).as_deref(), Some("fde2a133"));
+        assert_eq!(
+            credentials_digest_of(&sample_config_json()).as_deref(),
+            Some("fde2a133")
+        );
     }
 
     #[test]
     fn a_node_that_only_runs_the_rate_limit_service_has_no_digest() {
         let service = json!({"node_id": "a", "ratelimit": {"listen": "127.0.0.1:8081"}});
-        assert_eq!(digest(&service), None);
+        assert_eq!(credentials_digest_of(&service), None);
     }
 }

@@ -143,7 +143,7 @@ fn ensure_name(listener: &mut ListenerConfig) -> String {
 mod tests {
     use super::*;
 
-    fn config(text: &str) -> Config {
+    fn parse_config(text: &str) -> Config {
         Config::from_yaml("test", text).unwrap()
     }
 
@@ -155,7 +155,7 @@ mod tests {
                 .iter()
                 .map(|(name, digit)| format!("{{name: {name}, keys: ['{}']}}", key(digit)));
             let consumers: Vec<_> = consumers.collect();
-            config(&format!(
+            parse_config(&format!(
                 "node_id: a\nlisten: 127.0.0.1:{port}\nupstreams: [{{name: {name}, targets: ['http://a']}}]\n\
                  routes: [{{name: r-{name}, upstream: {name}}}]\nrules: [{{name: l-{name}, windows: 5/minute}}]\n\
                  consumers: [{}]\n",

@@ -9,7 +9,7 @@ use http::HeaderName;
 use http::header::{COOKIE, HOST};
 use thiserror::Error;
 use weir_auth::{AuthConfig, CredentialSource};
-use weir_rules::{CountBy, KeyPart, Rule, RuleScope, has_service_key, parent_rule_name};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, has_non_client_key, parent_rule_name};
 
 use crate::Config;
 use crate::model::routes::external_auth::ExternalAuth;
@@ -57,7 +57,7 @@ pub struct QuotaRule {
     pub routes: Vec<(usize, usize)>,
     /// Whether a client-chosen part of the key also selects the route. If so, every route must accept the caller, because each
     /// protects some of the counters.
-    pub must_pass_all_routes: bool,
+    pub needs_access_to_all_routes: bool,
     /// Whether the client chooses a part of the key. If so, a secret in a route's header or query conditions protects the
     /// counters.
     pub has_client_chosen_key: bool,
@@ -65,7 +65,7 @@ pub struct QuotaRule {
 
 /// The reason why a quota route never lists a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum QuotaOmission {
+pub enum QuotaOmissionReason {
     /// The routes have no listener in common.
     #[error("its routes are on other listeners")]
     NoSharedListener,
@@ -75,7 +75,7 @@ pub enum QuotaOmission {
 }
 
 /// A route and one of its upstreams, if it has any.
-struct Destination<'c> {
+struct RouteDestination<'c> {
     route_and_upstream_index: (usize, usize),
     route: &'c RouteConfig,
     /// The headers that the route sets from JWT claims or from the response of its authentication service.
@@ -86,10 +86,10 @@ impl Config {
     /// Returns each rule that counts by a property of the caller, with its entry for the route `quota` or the reason why it is
     /// omitted.
     #[must_use]
-    pub fn quota_rules(&self, quota: &RouteConfig) -> Vec<(&Rule, Result<QuotaRule, QuotaOmission>)> {
+    pub fn quota_rules(&self, quota: &RouteConfig) -> Vec<(&Rule, Result<QuotaRule, QuotaOmissionReason>)> {
         let all = self.rate_limited_destinations();
         let (mut by_route, mut by_upstream) = (HashMap::<_, Vec<_>>::new(), HashMap::<_, Vec<_>>::new());
-        let group = |name| self.counter_names.upstream_group(name);
+        let group = |name| self.counter_names.upstream_rule_group(name);
         for destination in &all {
             let (route, indexes) = (&destination.route, &destination.route_and_upstream_index);
             by_route.entry(&*route.name).or_default().push(destination);
@@ -104,7 +104,7 @@ impl Config {
             let Some(rule) = family.last().filter(|rule| is_keyed_by_caller(rule)) else {
                 continue;
             };
-            let scope: Vec<&Destination<'_>> = match &rule.scope {
+            let scope: Vec<&RouteDestination<'_>> = match &rule.scope {
                 RuleScope::Everything => all.iter().collect(),
                 RuleScope::Routes(names) => {
                     let named = names.iter().filter_map(|name| by_route.get(name.as_str()));
@@ -119,7 +119,7 @@ impl Config {
         rules
     }
 
-    fn rate_limited_destinations(&self) -> Vec<Destination<'_>> {
+    fn rate_limited_destinations(&self) -> Vec<RouteDestination<'_>> {
         let mut all = Vec::new();
         for (index, route) in self.routes.iter().enumerate() {
             if self.extensions.is_quota_route(route) || route.terms.tls_passthrough {
@@ -131,7 +131,7 @@ impl Config {
                 let external_auth = route.terms.external_auth.iter();
                 let copied = external_auth.flat_map(|auth| &auth.copy_headers);
                 let claims = forward.into_iter().flat_map(Forward::claim_headers);
-                all.push(Destination {
+                all.push(RouteDestination {
                     route_and_upstream_index: (index, upstream),
                     route,
                     verified_headers: copied.chain(claims).collect(),
@@ -150,21 +150,21 @@ fn is_keyed_by_caller(rule: &Rule) -> bool {
             CountBy::Path | CountBy::Method | CountBy::Route | CountBy::Upstream | CountBy::Descriptor
         )
     };
-    !has_service_key(rule)
-        && !rule.count_by.key_parts().contains(&KeyPart::Model)
+    !has_non_client_key(rule)
+        && !rule.count_by.key_parts().contains(&KeyPart::LlmModel)
         && !rule.count_by.parts().iter().any(is_of_request)
 }
 
 fn quota_rule(
     rule: &Rule,
     family: &[RuleDefinition],
-    mut scope: Vec<&Destination<'_>>,
+    mut scope: Vec<&RouteDestination<'_>>,
     quota: &RouteConfig,
-) -> Result<QuotaRule, QuotaOmission> {
+) -> Result<QuotaRule, QuotaOmissionReason> {
     let parts = rule.count_by.parts();
     let (mut needs_all_routes, mut has_client_chosen_key) = (false, false);
     for part in parts {
-        let authenticates = |to: &&Destination<'_>| matches!(part, CountBy::Header(name) if to.verified_headers.contains(&name));
+        let authenticates = |to: &&RouteDestination<'_>| matches!(part, CountBy::Header(name) if to.verified_headers.contains(&name));
         if scope.iter().any(authenticates) {
             // Other routes would trust the header that the client sent.
             scope.retain(authenticates);
@@ -195,7 +195,7 @@ fn quota_rule(
     Ok(QuotaRule {
         name: rule.name.clone(),
         routes: scope.iter().map(|to| to.route_and_upstream_index).collect(),
-        must_pass_all_routes: needs_all_routes,
+        needs_access_to_all_routes: needs_all_routes,
         has_client_chosen_key,
     })
 }
@@ -214,7 +214,7 @@ fn matches_on_key_part(route: &RouteConfig, part: &CountBy) -> bool {
 }
 
 /// Returns the reason, if any, why a request to `quota` cannot prove that its client may use `route`.
-fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmission> {
+fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmissionReason> {
     fn is_satisfied<T>(needed: Option<&T>, checked: Option<&T>, proves: impl Fn(&T, &T) -> bool) -> bool {
         needed.is_none_or(|needed| checked.is_some_and(|checked| proves(checked, needed)))
     }
@@ -222,7 +222,7 @@ fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmis
         || quota.listeners.is_empty()
         || route.listeners.iter().any(|name| quota.listeners.contains(name));
     if !shares_listener {
-        return Some(QuotaOmission::NoSharedListener);
+        return Some(QuotaOmissionReason::NoSharedListener);
     }
     let (needed, checked) = (&route.terms, &quota.terms);
     let is_authenticated = is_satisfied(route.auth.as_ref(), quota.auth.as_ref(), covers_auth)
@@ -236,7 +236,7 @@ fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmis
             checked.external_auth.as_ref(),
             covers_external_auth,
         );
-    (!is_authenticated).then_some(QuotaOmission::DifferentAuth)
+    (!is_authenticated).then_some(QuotaOmissionReason::DifferentAuth)
 }
 
 fn covers_auth(checked: &AuthConfig, needed: &AuthConfig) -> bool {

@@ -56,7 +56,7 @@ mod tests {
     const BASE_YAML: &str = "node_id: a\nlisten: [127.0.0.1:1]\nadmin: {listen: 127.0.0.1:2}\n\
         cluster: {gossip: 127.0.0.1:3}\nupstreams: [{name: up, targets: [http://h:1]}]\n";
 
-    fn read(more: &str) -> Config {
+    fn parse_with_base_yaml(more: &str) -> Config {
         Config::from_yaml("test", &format!("{BASE_YAML}{more}")).unwrap_or_else(|errors| panic!("{errors}"))
     }
 
@@ -77,13 +77,16 @@ mod tests {
 
     #[test]
     fn listeners_routes_rules_and_timeouts_change_in_a_running_node() {
-        let next = read(
+        let next = parse_with_base_yaml(
             "proxy: {body_timeout: 9s, drain_delay: 9s, trusted_proxies: [10.0.0.0/8]}\nlimits: {hide_headers: true, overflow: allow}\n\
              rules: [{name: r, by: ip, windows: [5/minute]}]\naccess_log: {format: json}\ndns: {ttl_max: 9s}\n\
              reload: {interval: 2s}\nlog: {filter: debug}\n\
              ratelimit: {domains: [{domain: d, descriptors: [{key: k, windows: [5/minute]}]}]}\n",
         );
-        assert_eq!(read("").changes_needing_restart(&next), Vec::<String>::new());
+        assert_eq!(
+            parse_with_base_yaml("").changes_needing_restart(&next),
+            Vec::<String>::new()
+        );
         let mut moved = next.clone();
         moved.listen[0].address.set_port(9);
         assert_eq!(next.changes_needing_restart(&moved), Vec::<String>::new());
@@ -93,13 +96,13 @@ mod tests {
     fn what_needs_a_restart_is_named_key_by_key() {
         let changes = "proxy: {workers: 7, connections_max: 5, connections_per_client_max: 3}\n\
             limits: {max_keys: 4096}\nsync: {tick: 77ms}\nlog: {json: true}\nbounded: {wait: 3ms}\n";
-        let mut next = read(changes);
+        let mut next = parse_with_base_yaml(changes);
         next.cluster.seeds = vec!["h:1".to_owned()];
         next.cluster.identity_secret = Some("t".to_owned());
         next.admin.token = Some("t".to_owned());
         next.ratelimit.token = Some("t".to_owned());
         next.ratelimit.listen = next.listen.first().map(|one| one.address);
-        let mut former = read("");
+        let mut former = parse_with_base_yaml("");
         former.cluster.identity_secret = Some("s".to_owned());
         let expected = [
             "admin.token",

@@ -17,20 +17,20 @@ impl Config {
         // For tiers with basic selectors, the admin API can derive the tier from the client's name.
         let tiers = rules.iter().filter(|rule| {
             rule.overrides.is_some()
-                && (rule.shares_counters || rule.only.iter().any(RuleSelector::is_extended))
+                && (rule.uses_parent_counters || rule.only.iter().any(RuleSelector::is_extended))
         });
         let tracked: HashSet<_> = tiers.map(|tier| parent_rule_name(tier)).collect();
         let auths = self.routes.iter().flat_map(|route| &route.auth);
         let credentials: HashSet<_> = auths
             .flat_map(|auth| &auth.from)
-            .filter_map(count_by_for)
+            .filter_map(count_by_for_credential)
             .collect();
         let traits = rules.iter().filter_map(|rule| {
             let traits = RuleProperties {
                 reports_usage: rule.reports_usage,
                 report_period: rule.report_period,
-                uses_parent_counters: rule.shares_counters,
-                tracks_tier: tracked.contains(parent_rule_name(rule)),
+                uses_parent_counters: rule.uses_parent_counters,
+                replicates_client_tier: tracked.contains(parent_rule_name(rule)),
                 counts_by_credential: (rule.count_by.parts().iter()).any(|part| credentials.contains(part)),
             };
             (traits != RuleProperties::default()).then(|| (rule.name.clone(), traits))
@@ -41,7 +41,7 @@ impl Config {
 
 /// Returns the rate limit key that would read the credential in `source`. The limiter handles cookies and `Authorization`
 /// itself.
-fn count_by_for(source: &CredentialSource) -> Option<CountBy> {
+fn count_by_for_credential(source: &CredentialSource) -> Option<CountBy> {
     match source {
         CredentialSource::Header(name) | CredentialSource::Token(TokenLocation::Header(name)) => {
             Some(CountBy::Header(name.clone()))

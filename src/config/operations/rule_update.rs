@@ -1,7 +1,7 @@
 //! Validates a change to a rule in a running cluster, with the same errors as in the file.
 
 use serde_json::json;
-use weir_rules::{Rule, SyncMode, Windows, parent_rule_name};
+use weir_rules::{Rule, SyncMode, WindowLimits, parent_rule_name};
 
 use crate::Config;
 use crate::diagnostics::error::{ErrorCollector, Origin};
@@ -16,7 +16,7 @@ impl Config {
     /// Returns an error message if this configuration conflicts with the runtime limit overrides `live`, which are listed by
     /// rule name, while the cluster is in `mode`.
     #[must_use]
-    pub fn override_conflict(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
+    pub fn override_conflict(&self, live: &[(String, WindowLimits)], mode: SyncMode) -> Option<String> {
         live.iter().find_map(|(name, windows)| {
             let texts: Vec<_> = windows.iter().map(ToString::to_string).collect();
             let problem = self
@@ -39,7 +39,7 @@ impl Config {
         rule: &Rule,
         windows: &[String],
         mode: SyncMode,
-    ) -> Result<Windows, String> {
+    ) -> Result<WindowLimits, String> {
         self.check_limit_change(rule, windows, &[], mode)
     }
 
@@ -52,9 +52,9 @@ impl Config {
         &self,
         rule: &Rule,
         windows: &[String],
-        live: &[(String, Windows)],
+        live: &[(String, WindowLimits)],
         mode: SyncMode,
-    ) -> Result<Windows, String> {
+    ) -> Result<WindowLimits, String> {
         let members = self.limits.rules.iter();
         let members = members.filter(|it| parent_rule_name(it) == parent_rule_name(rule));
         let mut family: Vec<RuleDefinition> = members.cloned().collect();
@@ -114,7 +114,7 @@ mod tests {
         upstreams: [{name: up, targets: [http://h:1]}]\n\
         rules: [{name: r, by: ip, windows: [5/minute, 100/hour], upstream: up, hits: 3}]\n";
 
-    fn check(mode: SyncMode, windows: &[&str]) -> Result<Windows, String> {
+    fn check_windows(mode: SyncMode, windows: &[&str]) -> Result<WindowLimits, String> {
         let config = Config::from_yaml("test", CONFIG_YAML).unwrap_or_else(|errors| panic!("{errors}"));
         let windows: Vec<_> = windows.iter().map(|text| (*text).to_owned()).collect();
         config.check_rule_windows(&config.limits.rules[0], &windows, mode)
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn windows_are_checked_as_in_a_file() {
-        let read = check(SyncMode::Gossip, &["9/minute", "1000/day"]).unwrap();
+        let read = check_windows(SyncMode::Gossip, &["9/minute", "1000/day"]).unwrap();
         assert_eq!(
             read.iter().map(ToString::to_string).collect::<Vec<_>>(),
             ["9/minute", "1000/day"]
@@ -134,7 +134,7 @@ mod tests {
             (vec!["9/minute", "8/60s"], "same period"),
             (vec!["2/minute"], "hits"),
         ] {
-            let error = check(SyncMode::Gossip, &windows).unwrap_err();
+            let error = check_windows(SyncMode::Gossip, &windows).unwrap_err();
             assert!(error.contains(expected), "{windows:?}: {error}");
             assert!(!error.contains("the request"), "{error}");
         }
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn what_was_set_live_stands_against_what_it_does_not_go_with() {
-        let live = |text: &str| [("r".to_owned(), Windows::from_iter([text.parse().unwrap()]))];
+        let live = |text: &str| [("r".to_owned(), WindowLimits::from_iter([text.parse().unwrap()]))];
         let config = Config::from_yaml("test", CONFIG_YAML).unwrap_or_else(|errors| panic!("{errors}"));
         let objection = |text, mode| config.override_conflict(&live(text), mode);
         assert_eq!(objection("3/day", SyncMode::Gossip), None);
@@ -224,8 +224,8 @@ mod tests {
 
     #[test]
     fn the_mode_that_is_in_force_decides_what_it_can_promise() {
-        let error = check(SyncMode::Bounded, &["9/day"]).unwrap_err();
+        let error = check_windows(SyncMode::Bounded, &["9/day"]).unwrap_err();
         assert!(error.contains("bounded mode"), "{error}");
-        check(SyncMode::Bounded, &["9/hour"]).unwrap();
+        check_windows(SyncMode::Bounded, &["9/hour"]).unwrap();
     }
 }

@@ -44,7 +44,9 @@ fn add_definition(section: &'static Settings, definitions: &mut Map<String, Valu
     }
     definitions.insert(section.name.to_owned(), Value::Null);
     let keys = || section.all_keys().filter(|key| key.is_allowed_in_file);
-    let properties: Map<_, _> = keys().map(|key| (key.name.to_owned(), property(key))).collect();
+    let properties: Map<_, _> = keys()
+        .map(|key| (key.name.to_owned(), property_schema(key)))
+        .collect();
     let required = keys().filter(|key| matches!(key.if_absent, IfAbsent::Required));
     let required: Vec<_> = required.map(|key| key.name).collect();
     let mut schema = json!({
@@ -62,7 +64,7 @@ fn add_definition(section: &'static Settings, definitions: &mut Map<String, Valu
     }
 }
 
-fn property(key: &Key) -> Value {
+fn property_schema(key: &Key) -> Value {
     let mut schema = key.value_type.schema();
     let mut description = without_links(key.doc);
     if let ValueType::Duration(..) | ValueType::AnyOf(_) = key.value_type {
@@ -113,9 +115,9 @@ impl ValueType {
                 json!({ "type": "number", "minimum": fraction(*low), "maximum": fraction(*high) })
             }
             Self::Duration(..) => json!({ "type": "string", "pattern": DURATION_PATTERN }),
-            Self::AnyOf(_) => json!({ "anyOf": self.alternatives() }),
+            Self::AnyOf(_) => json!({ "anyOf": self.alternative_schemas() }),
             Self::List(item) => {
-                let mut alternatives = item.alternatives();
+                let mut alternatives = item.alternative_schemas();
                 alternatives.push(json!({ "type": ["array", "null"], "items": item.schema() }));
                 json!({ "anyOf": alternatives })
             }
@@ -130,7 +132,7 @@ impl ValueType {
         }
     }
 
-    fn alternatives(&self) -> Vec<Value> {
+    fn alternative_schemas(&self) -> Vec<Value> {
         match self {
             Self::AnyOf(several) => several.iter().map(Self::schema).collect(),
             one => vec![one.schema()],

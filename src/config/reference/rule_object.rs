@@ -67,7 +67,7 @@ fn rename_keys(section: &Settings, origin: &Origin, value: &Value) -> Item {
         // Keys that users choose are not renamed.
         let below = match (values, values.sections().first()) {
             (_, None) => Item::of_json(origin, value),
-            (ValueType::MapOf(_), Some((_, below))) => rename_in_map(below, origin, value),
+            (ValueType::MapOf(_), Some((_, below))) => rename_keys_in_map(below, origin, value),
             (_, Some((_, below))) => match value {
                 Value::Array(elements) => {
                     Item::list(origin, elements.iter().map(|one| rename_keys(below, origin, one)))
@@ -80,7 +80,7 @@ fn rename_keys(section: &Settings, origin: &Origin, value: &Value) -> Item {
     item
 }
 
-fn rename_in_map(section: &Settings, origin: &Origin, value: &Value) -> Item {
+fn rename_keys_in_map(section: &Settings, origin: &Origin, value: &Value) -> Item {
     let Value::Object(entries) = value else {
         return Item::of_json(origin, value);
     };
@@ -93,12 +93,12 @@ fn rename_in_map(section: &Settings, origin: &Origin, value: &Value) -> Item {
 
 fn section_schema(settings: &Settings, without: &[&str]) -> Value {
     let keys = settings.all_keys().filter(|key| !without.contains(&key.name));
-    let properties = keys.map(|key| (camel_case(key.name), property(key)));
+    let properties = keys.map(|key| (camel_case(key.name), property_schema(key)));
     json!({"type": "object", "properties": properties.collect::<Map<_, _>>()})
 }
 
-fn property(key: &Key) -> Value {
-    let mut schema = schema(&key.value_type);
+fn property_schema(key: &Key) -> Value {
+    let mut schema = value_type_schema(&key.value_type);
     let mut description = without_links(key.doc);
     if schema.get("type").is_none() {
         let accepted = key.value_type.describe();
@@ -108,7 +108,7 @@ fn property(key: &Key) -> Value {
     schema
 }
 
-fn schema(values: &ValueType) -> Value {
+fn value_type_schema(values: &ValueType) -> Value {
     match values {
         ValueType::Text(_) | ValueType::Duration(..) => json!({"type": "string"}),
         ValueType::Enum(words) => json!({"type": "string", "enum": words}),
@@ -118,7 +118,7 @@ fn schema(values: &ValueType) -> Value {
         ValueType::AnyOf(several) if several.iter().all(is_text) => json!({"type": "string"}),
         ValueType::Object(below) => section_schema(below, &[]),
         ValueType::ObjectList(below) => json!({"type": "array", "items": section_schema(below, &[])}),
-        ValueType::MapOf(item) => json!({"type": "object", "additionalProperties": schema(item)}),
+        ValueType::MapOf(item) => json!({"type": "object", "additionalProperties": value_type_schema(item)}),
         ValueType::AnyOf(_) | ValueType::List(_) | ValueType::Bytes(..) | ValueType::Ignored => {
             json!({"x-kubernetes-preserve-unknown-fields": true})
         }

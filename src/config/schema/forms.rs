@@ -5,7 +5,7 @@ use weir_auth::pem;
 /// The format of a string setting.
 pub(crate) struct TextFormat {
     /// The description of the format, in Markdown. Empty if the description of the setting covers it.
-    pub(crate) doc: &'static str,
+    pub(crate) description: &'static str,
     /// A regular expression that all valid values match, or empty if there is none. A matching value may still be invalid.
     pub(crate) pattern: &'static str,
     /// Examples of valid values. If one is a number, the schema allows unquoted values.
@@ -34,7 +34,7 @@ const FILE_EXAMPLE: &str = "/etc/weir/file.pem";
 /// Creates a format without examples, whose values are not redacted.
 const fn format(doc: &'static str, pattern: &'static str) -> TextFormat {
     TextFormat {
-        doc,
+        description: doc,
         pattern,
         examples: &[],
         invalid_examples: &[],
@@ -89,19 +89,19 @@ pub(crate) static ADDRESS: TextFormat =
         .invalid_examples(&["localhost:80", "127.0.0.1", "8000"]);
 
 /// An [`ADDRESS`] that peers can send to.
-pub(crate) static PEER_ADDRESS: TextFormat = format(ADDRESS.doc, ADDRESS.pattern)
+pub(crate) static PEER_ADDRESS: TextFormat = format(ADDRESS.description, ADDRESS.pattern)
     .examples(&["10.0.0.1:7946"])
     .invalid_examples(ADDRESS.invalid_examples);
 
-pub(crate) static SEED: TextFormat = format("`HOST:PORT`", r"^[^\s/]+:[0-9]{1,5}$")
+pub(crate) static SEED_ADDRESS: TextFormat = format("`HOST:PORT`", r"^[^\s/]+:[0-9]{1,5}$")
     .examples(&["10.0.0.2:7946", "weir-0.weir:7946"])
     .invalid_examples(&["10.0.0.2", "http://10.0.0.2:7946"]);
 
-pub(crate) static DISCOVERY_NAME: TextFormat = format("`NAME:PORT`", SEED.pattern)
+pub(crate) static DISCOVERY_DNS_NAME: TextFormat = format("`NAME:PORT`", SEED_ADDRESS.pattern)
     .examples(&["weir-peers:7946"])
     .invalid_examples(&["weir-peers"]);
 
-pub(crate) static NETWORK: TextFormat = format("CIDR or IP address", "^[0-9A-Fa-f:.]+(/[0-9]{1,3})?$")
+pub(crate) static IP_NETWORK: TextFormat = format("CIDR or IP address", "^[0-9A-Fa-f:.]+(/[0-9]{1,3})?$")
     .examples(&["10.0.0.0/8", "2001:db8::/32", "192.0.2.7"])
     .invalid_examples(&["10.0.0.0/", "lan"]);
 
@@ -156,9 +156,10 @@ pub(crate) static LABEL_KEY_PATTERN: TextFormat = format("`KEY`, `PREFIX*`", r"^
     .examples(&["team", "example.com/*", "*"])
     .invalid_examples(&["", "two words"]);
 
-pub(crate) static SHARED_HOST: TextFormat = format("`NAME`, `*.NAME`, `*`", r"^((\*\.)?[A-Za-z0-9.-]+|\*)$")
-    .examples(&["example.com", "*.example.com", "*"])
-    .invalid_examples(&["http://example.com", "example.com:80", "example.*"]);
+pub(crate) static SHARED_HOST_PATTERN: TextFormat =
+    format("`NAME`, `*.NAME`, `*`", r"^((\*\.)?[A-Za-z0-9.-]+|\*)$")
+        .examples(&["example.com", "*.example.com", "*"])
+        .invalid_examples(&["http://example.com", "example.com:80", "example.*"]);
 
 pub(crate) static LISTENER_NAME: TextFormat = format(
     "1 to 253 letters, digits, `-`, `_`, `.`",
@@ -180,12 +181,12 @@ pub(crate) static OBJECT_REF: TextFormat = format("`NAMESPACE/NAME`", "^[a-z0-9-
     .examples(&["shop/wildcard"])
     .invalid_examples(&["", "wildcard", "a/b/c"]);
 
-pub(crate) static CONTROLLER: TextFormat = format("`DOMAIN/PATH`", "^[A-Za-z0-9.-]+/.+$")
+pub(crate) static GATEWAY_CONTROLLER_NAME: TextFormat = format("`DOMAIN/PATH`", "^[A-Za-z0-9.-]+/.+$")
     .examples(&["example.com/gateway"])
     .invalid_examples(&["gateway"]);
 
 /// A reference to a listener by name.
-pub(crate) static LISTENER_REF: TextFormat = format(NAME_REF.doc, LISTENER_NAME.pattern)
+pub(crate) static LISTENER_REF: TextFormat = format(NAME_REF.description, LISTENER_NAME.pattern)
     .examples(NAME_REF.examples)
     .invalid_examples(LISTENER_NAME.invalid_examples);
 
@@ -227,7 +228,7 @@ pub(crate) static HTPASSWD_LINE: TextFormat = format("`NAME:HASH`", "^[^:]+:[${]
     .invalid_examples(&["", "ann", "ann:password"])
     .redaction(Redaction::All);
 
-pub(crate) static COOKIE_ATTRIBUTES: TextFormat = format(HEADER_VALUE.doc, HEADER_VALUE.pattern)
+pub(crate) static COOKIE_ATTRIBUTES: TextFormat = format(HEADER_VALUE.description, HEADER_VALUE.pattern)
     .examples(&["Path=/app; Max-Age=3600"])
     .invalid_examples(HEADER_VALUE.invalid_examples);
 
@@ -243,7 +244,7 @@ pub(crate) static JWKS_URL: TextFormat = format("`https://HOST[:PORT]/PATH`", r"
     .invalid_examples(&["id.example.com/keys", "ftp://id.example.com/keys"]);
 
 /// A selector for a consumer or a group.
-pub(crate) static CALLER_SELECTOR: TextFormat =
+pub(crate) static CONSUMER_OR_GROUP_SELECTOR: TextFormat =
     format("`consumer:NAME`, `group:NAME`", "^(consumer|group):.+$")
         .examples(&["consumer:app"])
         .invalid_examples(&["app", "group:", "10.0.0.0/8"]);
@@ -354,7 +355,7 @@ pub(crate) static HOST_AND_PORT: TextFormat = format(
 .examples(&["app.internal", "app.internal:8080"])
 .invalid_examples(&["http://example.com", "*.example.com"]);
 
-pub(crate) static PATH: TextFormat = format("path", r"^/[^\s?#]*$")
+pub(crate) static URL_PATH: TextFormat = format("path", r"^/[^\s?#]*$")
     .examples(&["/api", "/"])
     .invalid_examples(&["api", "/api?x=1", ""]);
 
@@ -363,13 +364,13 @@ pub(crate) static PATH_AND_QUERY: TextFormat = format("path with optional query"
     .invalid_examples(&["healthz", ""])
     .redaction(Redaction::AfterPrefix(without_query));
 
-pub(crate) static PATTERN: TextFormat =
+pub(crate) static REGEX: TextFormat =
     format("[regex](routing.md#match-requests)", "").examples(&["/v[0-9]+/.*"]);
 
 /// A regular expression that header or query values are matched against.
-pub(crate) static VALUE_PATTERN: TextFormat = format(PATTERN.doc, PATTERN.pattern)
-    .examples(PATTERN.examples)
-    .invalid_examples(PATTERN.invalid_examples)
+pub(crate) static HEADER_OR_QUERY_REGEX: TextFormat = format(REGEX.description, REGEX.pattern)
+    .examples(REGEX.examples)
+    .invalid_examples(REGEX.invalid_examples)
     .redaction(Redaction::All);
 
 pub(crate) static PATH_REPLACEMENT: TextFormat =
@@ -396,12 +397,13 @@ pub(crate) static REDACTED_VALUE: TextFormat = format("string", "")
     .redaction(Redaction::All);
 
 /// The name of a header or query parameter.
-pub(crate) static FIELD_NAME: TextFormat = format(REDACTED_VALUE.doc, REDACTED_VALUE.pattern)
-    .examples(REDACTED_VALUE.examples)
-    .invalid_examples(REDACTED_VALUE.invalid_examples);
+pub(crate) static HEADER_OR_QUERY_NAME: TextFormat =
+    format(REDACTED_VALUE.description, REDACTED_VALUE.pattern)
+        .examples(REDACTED_VALUE.examples)
+        .invalid_examples(REDACTED_VALUE.invalid_examples);
 
 /// The `Content-Type` of a body.
-pub(crate) static CONTENT_TYPE: TextFormat = format(HEADER_VALUE.doc, HEADER_VALUE.pattern)
+pub(crate) static CONTENT_TYPE: TextFormat = format(HEADER_VALUE.description, HEADER_VALUE.pattern)
     .examples(HEADER_VALUE.examples)
     .invalid_examples(HEADER_VALUE.invalid_examples);
 

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::values::ValueType;
-use crate::text::scalars::{BadValue, boolean, duration, fraction, integer, size};
+use crate::text::scalars::{
+    BadValue, byte_size_parser, duration, integer_parser, parse_boolean, permille_parser,
+};
 
 /// A type that can be parsed from a setting's text using only its declared [`ValueType`].
 pub(crate) trait FromText: Sized {
@@ -13,7 +15,7 @@ pub(crate) trait FromText: Sized {
 
 impl FromText for bool {
     fn from_text(text: &str, _: &ValueType) -> Result<Self, BadValue> {
-        boolean(text)
+        parse_boolean(text)
     }
 }
 
@@ -22,9 +24,9 @@ macro_rules! numbers_from_text {
         impl FromText for $number {
             fn from_text(text: &str, values: &ValueType) -> Result<Self, BadValue> {
                 let number = match values {
-                    ValueType::Integer(low, high) => integer(*low..=*high)(text)?,
-                    ValueType::Bytes(low, high) => size(*low..=*high)(text)?,
-                    ValueType::Fraction(low, high) => fraction(*low..=*high)(text)?.into(),
+                    ValueType::Integer(low, high) => integer_parser(*low..=*high)(text)?,
+                    ValueType::Bytes(low, high) => byte_size_parser(*low..=*high)(text)?,
+                    ValueType::Fraction(low, high) => permille_parser(*low..=*high)(text)?.into(),
                     _ => panic!("an entry has a number for a value, and does not say its bounds"),
                 };
                 Ok(Self::try_from(number).expect("an entry has no bounds that its type cannot hold"))

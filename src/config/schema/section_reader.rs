@@ -5,7 +5,7 @@
 use super::setting::Setting;
 use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean};
 use crate::diagnostics::key_path::KeyPath;
-use crate::diagnostics::suggestions::synonym;
+use crate::diagnostics::suggestions::find_key_synonym;
 use crate::text::scalars::{BadValue, sanitize_for_message};
 use crate::tree::{MapEntry, Node, Value};
 
@@ -13,7 +13,7 @@ use crate::tree::{MapEntry, Node, Value};
 pub(crate) const LIST_ITEMS_MAX: usize = 1000;
 
 /// The prefixes of values such as `header:NAME`.
-const VALUE_PREFIXES: [&str; 10] = [
+const TYPED_VALUE_PREFIXES: [&str; 10] = [
     "claim", "consumer", "cookie", "group", "hash", "header", "model", "path", "query", "sha256",
 ];
 
@@ -65,7 +65,7 @@ impl<'a> Section<'a> {
             entries,
             known_keys: Vec::new(),
         };
-        section.report_duplicates();
+        section.report_duplicate_keys();
         section
     }
 
@@ -81,8 +81,8 @@ impl<'a> Section<'a> {
 
     /// Returns the section under `key`, or an empty one if the key is absent.
     pub(crate) fn section(&mut self, key: &'a str) -> Section<'a> {
-        let path = self.path(key);
-        match self.node(key) {
+        let path = self.key_path(key);
+        match self.read_node(key) {
             Some(node) => Section::open(node, path, self.errors),
             None => Section {
                 errors: self.errors,
@@ -98,18 +98,18 @@ impl<'a> Section<'a> {
 
     /// Returns the value of `setting`, or its default if it is absent or invalid. An invalid value is reported.
     pub(crate) fn read<T>(&mut self, setting: &Setting<T>) -> T {
-        let found = self.optional_spanned(setting);
+        let found = self.read_optional_spanned(setting);
         found.map_or_else(|| setting.default(), |found| found.value)
     }
 
     /// Returns the value of `setting` with its location, or `None` if it is absent or invalid. An invalid value is reported.
-    pub(crate) fn optional_spanned<T>(&mut self, setting: &Setting<T>) -> Option<Spanned<T>> {
+    pub(crate) fn read_optional_spanned<T>(&mut self, setting: &Setting<T>) -> Option<Spanned<T>> {
         self.value(setting.key.name, |text| setting.parse(text))
     }
 
-    /// Like [`Self::optional_spanned`], but without the location.
-    pub(crate) fn optional<T>(&mut self, setting: &Setting<T>) -> Option<T> {
-        self.optional_spanned(setting).map(|found| found.value)
+    /// Like [`Self::read_optional_spanned`], but without the location.
+    pub(crate) fn read_optional<T>(&mut self, setting: &Setting<T>) -> Option<T> {
+        self.read_optional_spanned(setting).map(|found| found.value)
     }
 
     /// Like [`Self::value`], but without the location.
@@ -122,7 +122,7 @@ impl<'a> Section<'a> {
     }
 
     /// Returns the items of the list `key`, or an empty list if it is absent.
-    pub(crate) fn items<T>(
+    pub(crate) fn read_spanned_list<T>(
         &mut self,
         key: &'a str,
         read: impl Fn(&str) -> Result<T, BadValue>,
@@ -131,7 +131,7 @@ impl<'a> Section<'a> {
     }
 
     /// Returns the values of the list `setting`, or an empty list if it is absent.
-    pub(crate) fn list<T>(&mut self, setting: &Setting<T>) -> Vec<T> {
+    pub(crate) fn read_list<T>(&mut self, setting: &Setting<T>) -> Vec<T> {
         self.list_of(setting.key.name, |text| setting.parse(text))
     }
 
@@ -146,8 +146,8 @@ impl<'a> Section<'a> {
         key: &'a str,
         read: impl Fn(&str) -> Result<T, BadValue>,
     ) -> Option<Spanned<T>> {
-        let node = self.node(key)?;
-        let path = self.path(key);
+        let node = self.read_node(key)?;
+        let path = self.key_path(key);
         read_scalar(node, path, self.errors, &read)
     }
 
@@ -167,18 +167,18 @@ impl<'a> Section<'a> {
         key: &'a str,
         read: impl Fn(&str) -> Result<T, BadValue>,
     ) -> Option<Spanned<Vec<Spanned<T>>>> {
-        self.values_up_to(key, LIST_ITEMS_MAX, read)
+        self.read_spanned_values_up_to(key, LIST_ITEMS_MAX, read)
     }
 
     /// Like [`Self::values`], but allows `max` items, for generated lists that can be longer.
-    pub(crate) fn values_up_to<T>(
+    pub(crate) fn read_spanned_values_up_to<T>(
         &mut self,
         key: &'a str,
         max: usize,
         read: impl Fn(&str) -> Result<T, BadValue>,
     ) -> Option<Spanned<Vec<Spanned<T>>>> {
-        let node = self.node(key)?;
-        let path = self.path(key);
+        let node = self.read_node(key)?;
+        let path = self.key_path(key);
         if let Value::Scalar(_) = node.value {
             let found = read_scalar(node, path.clone(), self.errors, &read);
             let (value, at) = (found.into_iter().collect(), node.at(path));
@@ -201,12 +201,12 @@ impl<'a> Section<'a> {
         key: &'a str,
         max: usize,
     ) -> impl ExactSizeIterator<Item = Section<'a>> + use<'a> {
-        static ABSENT: Node = Node {
+        static ABSENT_NODE: Node = Node {
             origin: Origin::Nowhere,
             value: Value::Null,
         };
-        let (node, report) = (self.node(key).unwrap_or(&ABSENT), self.errors);
-        let sections = self.elements_up_to(node, &self.path(key), max);
+        let (node, report) = (self.read_node(key).unwrap_or(&ABSENT_NODE), self.errors);
+        let sections = self.elements_up_to(node, &self.key_path(key), max);
         sections.map(move |(path, element)| Section::open(element, path, report))
     }
 
@@ -217,8 +217,8 @@ impl<'a> Section<'a> {
         key: &'static str,
         read: impl Fn(&str) -> Result<T, BadValue>,
     ) -> Option<Vec<ListItem<'a, T>>> {
-        let node = self.node(key)?;
-        let path = self.path(key);
+        let node = self.read_node(key)?;
+        let path = self.key_path(key);
         let report = self.errors;
         let element = |(path, node): (KeyPath, &'a Node)| match node.value {
             Value::Map(_) => Some(ListItem::Section(Section::open(node, path, report))),
@@ -257,7 +257,7 @@ impl<'a> Section<'a> {
         let entry = self.entries.iter().find(|entry| &*entry.key == key);
         Location {
             origin: entry.map_or(&self.at.origin, |entry| &entry.key_origin).clone(),
-            path: self.path(key),
+            path: self.key_path(key),
         }
     }
 
@@ -286,9 +286,9 @@ impl<'a> Section<'a> {
             }
             let at = Location {
                 origin: entry.key_origin.clone(),
-                path: self.path(&entry.key),
+                path: self.key_path(&entry.key),
             };
-            let mut remedy = match synonym(&entry.key, &self.known_keys) {
+            let mut remedy = match find_key_synonym(&entry.key, &self.known_keys) {
                 Some(key) => format!("did you mean `{key}`?"),
                 None => did_you_mean(&entry.key, self.known_keys.iter().copied()),
             };
@@ -317,7 +317,7 @@ impl<'a> Section<'a> {
     pub(crate) fn reject_empty(&self, key: &str, remedy: &str) {
         if let Some(node) = self.peek(key).filter(|node| node.is_empty()) {
             self.errors
-                .error(&node.at(self.path(key)), "must not be empty", remedy);
+                .error(&node.at(self.key_path(key)), "must not be empty", remedy);
         }
     }
 
@@ -327,7 +327,7 @@ impl<'a> Section<'a> {
             if let Some(node) = self.peek(key).filter(|node| node.value == Value::Null) {
                 let remedy = "add an entry, or remove the key to lift the restriction";
                 self.errors
-                    .error(&node.at(self.path(key)), "has no value", remedy);
+                    .error(&node.at(self.key_path(key)), "has no value", remedy);
             }
         }
     }
@@ -339,12 +339,12 @@ impl<'a> Section<'a> {
         entry.map(|entry| &entry.node)
     }
 
-    fn node(&mut self, key: &'a str) -> Option<&'a Node> {
+    fn read_node(&mut self, key: &'a str) -> Option<&'a Node> {
         self.known_keys.push(key);
         self.peek(key)
     }
 
-    fn path(&self, key: &str) -> KeyPath {
+    fn key_path(&self, key: &str) -> KeyPath {
         self.at.path.child(&sanitize_for_message(key))
     }
 
@@ -359,7 +359,7 @@ impl<'a> Section<'a> {
             Value::Null => &[],
             Value::Scalar(_) | Value::Map(_) => {
                 let at = node.at(path.clone());
-                let problem = format!("expected a list, found {}", node.kind());
+                let problem = format!("expected a list, found {}", node.describe_kind());
                 self.errors.error(&at, problem, "start each item with `- `");
                 &[]
             }
@@ -374,13 +374,13 @@ impl<'a> Section<'a> {
         numbered.map(move |(index, node)| (path.element(index), node))
     }
 
-    fn report_duplicates(&self) {
+    fn report_duplicate_keys(&self) {
         let mut seen = std::collections::HashMap::new();
         for entry in self.entries {
             if let Some(first) = seen.insert(&*entry.key, &entry.key_origin) {
                 let at = Location {
                     origin: entry.key_origin.clone(),
-                    path: self.path(&entry.key),
+                    path: self.key_path(&entry.key),
                 };
                 let problem = format!("duplicate key, first set at {first}");
                 self.errors.error(&at, problem, "remove one of them");
@@ -403,13 +403,14 @@ fn read_scalar<T>(
         },
         Value::Null => report.error(&at, "has no value", "set a value or remove the key"),
         // YAML reads `group: paid` in a list as a mapping.
-        Value::Map(entries) if matches!(&entries[..], [entry] if VALUE_PREFIXES.contains(&&*entry.key)) => {
+        Value::Map(entries) if matches!(&entries[..], [entry] if TYPED_VALUE_PREFIXES.contains(&&*entry.key)) =>
+        {
             let prefix = &entries[0].key;
             let remedy = format!("write `{prefix}:VALUE`, without a space after the colon");
             report.error(&at, "expected a single value, found a mapping", remedy);
         }
         Value::List(_) | Value::Map(_) => {
-            let problem = format!("expected a single value, found {}", node.kind());
+            let problem = format!("expected a single value, found {}", node.describe_kind());
             report.error(&at, problem, "put the value directly after the colon");
         }
     }

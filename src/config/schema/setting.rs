@@ -16,7 +16,7 @@ pub(crate) struct Setting<T> {
 
 enum Parser<T> {
     /// A parser that enforces the bounds declared in the [`Key`].
-    Typed(fn(&str, &ValueType) -> Result<T, BadValue>),
+    FromValueType(fn(&str, &ValueType) -> Result<T, BadValue>),
     /// A parser that does its own validation.
     Custom(fn(&str) -> Result<T, BadValue>),
 }
@@ -25,7 +25,7 @@ impl<T> Setting<T> {
     /// Parses one value.
     pub(crate) fn parse(&self, text: &str) -> Result<T, BadValue> {
         match self.parser {
-            Parser::Typed(read) => read(text, &self.key.value_type),
+            Parser::FromValueType(read) => read(text, &self.key.value_type),
             Parser::Custom(read) => read(text),
         }
     }
@@ -51,7 +51,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// Makes the section also accept the keys of `others`.
-    pub(crate) const fn with(mut self, others: &'static [&'static Settings]) -> Self {
+    pub(crate) const fn with_keys_of(mut self, others: &'static [&'static Settings]) -> Self {
         self.with = others;
         self
     }
@@ -79,7 +79,7 @@ pub(crate) struct Key {
     /// Returns the setting's value in a configuration, as JSON. `None` if a parent section or the child keys serialize it.
     pub(crate) to_json: Option<fn(&Config) -> Json>,
     pub(crate) reload_policy: ReloadPolicy,
-    pub(crate) reference_mode: SecretReferenceMode,
+    pub(crate) secret_reference_mode: SecretReferenceMode,
     /// A short description in Markdown, without the allowed values and the default.
     pub(crate) doc: &'static str,
 }
@@ -113,7 +113,7 @@ pub(crate) enum SecretReferenceMode {
     ItemPerLine,
     /// Like `SingleValue`, for a setting whose values are sent upstream, and its children. Unless the value is a credential, an
     /// unset `${NAME}` is literal text.
-    Forwarded,
+    ForwardedUpstream,
     /// References are not expanded in this setting or its children.
     Literal,
 }
@@ -148,7 +148,7 @@ pub(crate) const fn key(name: &'static str, values: ValueType) -> Key {
         is_allowed_in_file: true,
         to_json: None,
         reload_policy: ReloadPolicy::Live,
-        reference_mode: SecretReferenceMode::SingleValue,
+        secret_reference_mode: SecretReferenceMode::SingleValue,
         doc: "",
     }
 }
@@ -203,19 +203,19 @@ impl Key {
 
     /// Disables references to secrets, because clients receive the value.
     pub(crate) const fn mark_client_visible(mut self) -> Self {
-        self.reference_mode = SecretReferenceMode::Literal;
+        self.secret_reference_mode = SecretReferenceMode::Literal;
         self
     }
 
     /// Marks the value as only forwarded to upstreams: Weir makes no decision based on it.
-    pub(crate) const fn mark_forwarded(mut self) -> Self {
-        self.reference_mode = SecretReferenceMode::Forwarded;
+    pub(crate) const fn mark_forwarded_upstream(mut self) -> Self {
+        self.secret_reference_mode = SecretReferenceMode::ForwardedUpstream;
         self
     }
 
     /// Makes a referenced file or variable provide one list item per line.
     pub(crate) const fn split_secret_lines(mut self) -> Self {
-        self.reference_mode = SecretReferenceMode::ItemPerLine;
+        self.secret_reference_mode = SecretReferenceMode::ItemPerLine;
         self
     }
 
@@ -237,10 +237,10 @@ impl Key {
     }
 
     /// Completes the declaration with the standard parser for `T`, which enforces the declared bounds.
-    pub(crate) const fn typed<T: FromText>(self) -> Setting<T> {
+    pub(crate) const fn into_typed_setting<T: FromText>(self) -> Setting<T> {
         Setting {
             key: self,
-            parser: Parser::Typed(T::from_text),
+            parser: Parser::FromValueType(T::from_text),
         }
     }
 

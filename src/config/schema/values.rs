@@ -40,7 +40,7 @@ impl ValueType {
     /// Describes the allowed values in Markdown. Empty if there is nothing to describe.
     pub(crate) fn describe(&self) -> String {
         match self {
-            Self::Text(form) => form.doc.to_owned(),
+            Self::Text(form) => form.description.to_owned(),
             Self::Enum(words) => {
                 let words: Vec<_> = words.iter().map(|word| format!("`{word}`")).collect();
                 words.join(", ")
@@ -49,10 +49,10 @@ impl ValueType {
             Self::Integer(low, high) if low == high => group_digits(*low),
             // The only upper bound is that of the integer type.
             Self::Integer(low, high) if *high >= i64::MAX as u64 => format!("{} or more", group_digits(*low)),
-            Self::Integer(low, high) => range(group_digits(*low), group_digits(*high)),
+            Self::Integer(low, high) => format_range(group_digits(*low), group_digits(*high)),
             Self::Bytes(low, high) => format!("size, {}", Self::Integer(*low, *high).describe()),
-            Self::Fraction(low, high) => range(fraction(*low), fraction(*high)),
-            Self::Duration(low, high) => range(low, high),
+            Self::Fraction(low, high) => format_range(fraction(*low), fraction(*high)),
+            Self::Duration(low, high) => format_range(low, high),
             Self::AnyOf(several) => {
                 let several: Vec<_> = several.iter().map(Self::describe).collect();
                 several.join(" or ")
@@ -120,7 +120,7 @@ pub(crate) fn fraction(permille: u32) -> f64 {
     f64::from(permille) / 1000.0
 }
 
-fn range(low: impl Display, high: impl Display) -> String {
+fn format_range(low: impl Display, high: impl Display) -> String {
     format!("{low} to {high}")
 }
 

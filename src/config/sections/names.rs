@@ -6,7 +6,7 @@ use weir_rules::Selector;
 
 use super::upstreams::timeouts::UpstreamTimeouts;
 use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
-use crate::model::extensions::Extensions;
+use crate::model::extensions::ExtraRouteAndConsumerSettings;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::text::scalars::parse_name;
 
@@ -17,16 +17,16 @@ const SUGGESTIONS_MAX: usize = 100;
 /// The names that a configuration defines, and the references to them.
 #[derive(Default)]
 pub(crate) struct NameRegistry {
-    pub(crate) extensions: Extensions,
-    pub(crate) listeners: HashMap<String, Location>,
+    pub(crate) extensions: ExtraRouteAndConsumerSettings,
+    pub(crate) listener_locations: HashMap<String, Location>,
     /// Whether all listeners have `forward_auth_listeners`, so that no upstream is needed.
     pub(crate) is_forward_auth_only: bool,
-    pub(crate) rules: HashMap<String, Location>,
-    pub(super) upstreams: HashMap<String, Location>,
+    pub(crate) rule_locations: HashMap<String, Location>,
+    pub(super) upstream_locations: HashMap<String, Location>,
     pub(super) upstream_timeouts: HashMap<String, UpstreamTimeouts>,
-    pub(super) routes: HashMap<String, Location>,
-    pub(crate) consumers: FirstUses<String>,
-    pub(crate) groups: FirstUses<String>,
+    pub(super) route_locations: HashMap<String, Location>,
+    pub(crate) consumers: FirstUseLocations<String>,
+    pub(crate) groups: FirstUseLocations<String>,
     pub(super) listener_refs: Vec<Spanned<String>>,
     pub(crate) upstream_refs: Vec<Spanned<String>>,
     pub(crate) route_refs: Vec<Spanned<String>>,
@@ -36,7 +36,7 @@ pub(crate) struct NameRegistry {
 
 impl NameRegistry {
     /// Records the consumers and groups that `selectors` refer to.
-    pub(crate) fn add_refs<'w>(&mut self, selectors: impl Iterator<Item = &'w Spanned<Selector>>) {
+    pub(crate) fn add_selector_refs<'w>(&mut self, selectors: impl Iterator<Item = &'w Spanned<Selector>>) {
         for found in selectors {
             let (refs, name) = match &found.value {
                 Selector::Consumer(name) => (&mut self.consumer_refs, name),
@@ -52,16 +52,16 @@ impl NameRegistry {
         }
     }
 
-    pub(super) fn report_unknown(&self, report: &ErrorCollector) {
-        report_unknown("listener", &self.listeners, &self.listener_refs, report);
-        report_unknown("upstream", &self.upstreams, &self.upstream_refs, report);
-        report_unknown("route", &self.routes, &self.route_refs, report);
-        report_unknown("consumer", &self.consumers, &self.consumer_refs, report);
-        report_unknown("group", &self.groups, &self.group_refs, report);
+    pub(super) fn report_unknown_refs(&self, report: &ErrorCollector) {
+        report_unknown_refs("listener", &self.listener_locations, &self.listener_refs, report);
+        report_unknown_refs("upstream", &self.upstream_locations, &self.upstream_refs, report);
+        report_unknown_refs("route", &self.route_locations, &self.route_refs, report);
+        report_unknown_refs("consumer", &self.consumers, &self.consumer_refs, report);
+        report_unknown_refs("group", &self.groups, &self.group_refs, report);
     }
 }
 
-fn report_unknown<V>(
+fn report_unknown_refs<V>(
     kind: &str,
     existing: &HashMap<String, V>,
     refs: &[Spanned<String>],
@@ -83,7 +83,7 @@ fn report_unknown<V>(
 }
 
 /// Reads the key `name`, and registers it in `names`.
-pub(crate) fn unique_name(
+pub(crate) fn read_unique_name(
     section: &mut Section<'_>,
     names: &mut HashMap<String, Location>,
     report: &ErrorCollector,
@@ -113,14 +113,14 @@ pub(crate) fn register_name(
 
 /// The location of the first use of each name or credential, formatted for error messages. The text takes less memory than a
 /// [`Location`].
-pub(crate) type FirstUses<K> = HashMap<K, Box<str>>;
+pub(crate) type FirstUseLocations<K> = HashMap<K, Box<str>>;
 
 pub(super) fn describe_location(at: &Location) -> Box<str> {
     format!("{} at {}", at.path, at.origin).as_str().into()
 }
 
 pub(crate) fn check_unique(
-    known: &mut FirstUses<String>,
+    known: &mut FirstUseLocations<String>,
     name: &str,
     at: &Location,
     kind: &str,

@@ -5,14 +5,14 @@ use serde_json::json;
 use super::consumers::consumer as consumer_list;
 use super::consumers::settings::CONSUMERS;
 use super::limiter::limits::LIMITS;
-use super::limiter::ratelimit::RATELIMIT;
+use super::limiter::ratelimit::RATELIMIT_SERVICE_SECTION;
 use super::observability::access_log::ACCESS_LOG;
 use super::observability::log::LOG;
 use super::observability::tracing::TRACING;
-use super::replication::bounded::BOUNDED;
+use super::replication::bounded::BOUNDED_MODE_SECTION;
 use super::replication::cluster::CLUSTER;
 use super::replication::sync::SYNC;
-use super::routes::policy_settings::POLICIES;
+use super::routes::policy_settings::ROUTE_POLICIES_SECTION;
 use super::routes::settings::{ROUTE, ROUTING};
 use super::rules::settings::RULE;
 use super::server::admin::ADMIN;
@@ -43,7 +43,7 @@ pub(crate) static ROOT: Settings = section(
         key("sync", Object(&SYNC))
             .doc("Counter replication between nodes.")
             .needs_restart(),
-        key("bounded", Object(&BOUNDED))
+        key("bounded", Object(&BOUNDED_MODE_SECTION))
             .doc("Settings for `bounded` mode.")
             .needs_restart(),
         key("limits", Object(&LIMITS)).doc("Settings shared by all rate limit rules."),
@@ -60,7 +60,8 @@ pub(crate) static ROOT: Settings = section(
             .doc("Declared groups, which may be empty. If set, undeclared groups are errors.")
             .default_doc("groups of all consumers")
             .to_json(|config| json!(Some(&config.consumer_groups).filter(|groups| !groups.is_empty()))),
-        key("ratelimit", Object(&RATELIMIT)).doc("Rate limit service for Envoy, nginx and other proxies."),
+        key("ratelimit", Object(&RATELIMIT_SERVICE_SECTION))
+            .doc("Rate limit service for Envoy, nginx and other proxies."),
         key("dns", Object(&DNS)).doc("DNS resolution of upstream targets."),
         key("upstreams", ObjectList(&UPSTREAM))
             .doc("Upstream services (backends).")
@@ -79,7 +80,7 @@ pub(crate) static ROOT: Settings = section(
                     .map(|route| config.extensions.route_to_json(route))
                     .collect()
             }),
-        key("all_routes", Object(&POLICIES)).doc("Defaults for all routes."),
+        key("all_routes", Object(&ROUTE_POLICIES_SECTION)).doc("Defaults for all routes."),
         key("proxy", Object(&PROXY)).doc("Proxy resource limits and timeouts."),
         key("access_log", Object(&ACCESS_LOG)).doc("Access logging."),
         key("tracing", Object(&TRACING))

@@ -11,16 +11,18 @@ use weir_rules::{CountBy, Hits, OverflowPolicy, RuleError, SyncMode, WindowLimit
 
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::upstream::Target;
-use crate::text::scalars::{BadValue, fail, integer, invalid, sanitize_for_message, socket_addr};
+use crate::text::scalars::{
+    BadValue, fail, integer_parser, invalid, parse_socket_addr, sanitize_for_message,
+};
 
 /// The maximum length of a route or target path, far above any handwritten one.
 const PATH_BYTES_MAX: usize = 1024;
 
 /// The maximum length of a limit or `by` value. Real values are far shorter, and error messages quote invalid ones.
-const RULE_TEXT_BYTES_MAX: usize = 256;
+const RULE_VALUE_BYTES_MAX: usize = 256;
 
 /// Reads a limit over a window, such as `5/minute` or `100/10s`.
-pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, BadValue> {
+pub(crate) fn parse_window_limit(text: &str) -> Result<WindowLimit, BadValue> {
     let limit: WindowLimit = parse_rule_value(text)?;
     if !limit.is_window() {
         let problem = format!("`{}` is not allowed here", sanitize_for_message(text));
@@ -30,13 +32,13 @@ pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, BadValue> {
 }
 
 /// Parses the `by` value of a rule, which selects the rate limit key.
-pub(crate) fn count_by(text: &str) -> Result<CountBy, BadValue> {
+pub(crate) fn parse_count_by(text: &str) -> Result<CountBy, BadValue> {
     parse_rule_value(text)
 }
 
 /// Parses a part of a rule. Errors have no separate remedy, because the rule parsers already suggest the nearest valid word.
 pub(crate) fn parse_rule_value<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, BadValue> {
-    if text.len() > RULE_TEXT_BYTES_MAX || text.chars().any(char::is_control) {
+    if text.len() > RULE_VALUE_BYTES_MAX || text.chars().any(char::is_control) {
         let sanitized = sanitize_for_message(text);
         let problem = format!("`{sanitized}` is too long or contains control characters");
         return fail(problem, "");
@@ -45,24 +47,24 @@ pub(crate) fn parse_rule_value<T: FromStr<Err = RuleError>>(text: &str) -> Resul
 }
 
 /// Parses the cost of a request, in hits.
-pub(crate) fn hits(text: &str) -> Result<Hits, BadValue> {
-    let hits = integer(1..=Hits::MAX)(text)?;
+pub(crate) fn parse_hits(text: &str) -> Result<Hits, BadValue> {
+    let hits = integer_parser(1..=Hits::MAX)(text)?;
     Ok(Hits::try_new(hits).expect("the range is that of hits"))
 }
 
 /// Parses a server URL: `http://HOST[:PORT][/PATH]`, or the same with `https`.
-pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
-    const FORM: &str = "use http://HOST:PORT or http://HOST:PORT/PATH";
+pub(crate) fn parse_target(text: &str) -> Result<Target, BadValue> {
+    const TARGET_FORMAT_REMEDY: &str = "use http://HOST:PORT or http://HOST:PORT/PATH";
     let problem = || format!("invalid server URL `{}`", sanitize_for_message(&redact_url(text)));
     if !text.contains("://") {
         let guess = format!("http://{text}");
-        return match target(&guess) {
+        return match parse_target(&guess) {
             Ok(_) => fail(problem(), format!("use `{guess}`")),
-            Err(_) => fail(problem(), FORM),
+            Err(_) => fail(problem(), TARGET_FORMAT_REMEDY),
         };
     }
     let Ok(uri) = text.parse::<Uri>() else {
-        return fail(problem(), FORM);
+        return fail(problem(), TARGET_FORMAT_REMEDY);
     };
     let tls = uri.scheme() == Some(&Scheme::HTTPS);
     let authority = uri.authority().map_or("", |authority| authority.as_str());
@@ -71,7 +73,7 @@ pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
         return fail(problem(), remedy);
     }
     if (!tls && uri.scheme() != Some(&Scheme::HTTP)) || uri.query().is_some() {
-        return fail(problem(), FORM);
+        return fail(problem(), TARGET_FORMAT_REMEDY);
     }
     let host = uri.host().unwrap_or("");
     let unbracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
@@ -82,9 +84,9 @@ pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
         _ => 80,
     };
     if port == 0 || !(is_host_name(host) || host.parse::<Ipv6Addr>().is_ok()) {
-        return fail(problem(), FORM);
+        return fail(problem(), TARGET_FORMAT_REMEDY);
     }
-    parse_url_path(uri.path()).or_else(|why| fail(why, FORM))?;
+    parse_url_path(uri.path()).or_else(|why| fail(why, TARGET_FORMAT_REMEDY))?;
     let base_path = Some(uri.path()).filter(|path| *path != "/").unwrap_or_default();
     Ok(Target {
         tls,
@@ -102,12 +104,12 @@ const SERVICE_PREFIX: &str = "service:";
 /// The longest path of a Unix socket (`sun_path` in unix(7)).
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
-/// Returns a parser like [`target`]. With `has_services` (Kubernetes resources), it also accepts `service:NAMESPACE/NAME:PORT`.
+/// Returns a parser like [`parse_target`]. With `has_services` (Kubernetes resources), it also accepts `service:NAMESPACE/NAME:PORT`.
 /// Otherwise it accepts `unix:PATH`, which tenants must not use to reach the node's sockets.
-pub(crate) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<Target, BadValue> {
+pub(crate) fn target_or_service_parser(has_services: bool) -> impl Fn(&str) -> Result<Target, BadValue> {
     move |text| match text.strip_prefix(SERVICE_PREFIX) {
-        None if text.starts_with(Target::UNIX_PREFIX) && !has_services => unix_target(text),
-        None => target(text),
+        None if text.starts_with(Target::UNIX_PREFIX) && !has_services => parse_unix_target(text),
+        None => parse_target(text),
         Some(_) if !has_services => fail(
             format!(
                 "target `{}` is only allowed in Kubernetes resources",
@@ -115,14 +117,14 @@ pub(crate) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<T
             ),
             "use http://HOST:PORT with the DNS name of the Service",
         ),
-        Some(reference) => service_target(text, reference),
+        Some(reference) => parse_service_target(text, reference),
     }
 }
 
-fn unix_target(text: &str) -> Result<Target, BadValue> {
+fn parse_unix_target(text: &str) -> Result<Target, BadValue> {
     let target = Target {
         service: Some(text.to_owned()),
-        ..target("http://localhost")?
+        ..parse_target("http://localhost")?
     };
     let path = target.unix_path().unwrap_or_default();
     if path.starts_with('/') && path.len() <= SOCKET_PATH_BYTES_MAX && !path.contains(char::is_control) {
@@ -133,7 +135,7 @@ fn unix_target(text: &str) -> Result<Target, BadValue> {
     invalid("Unix socket", text, remedy)
 }
 
-fn service_target(text: &str, reference: &str) -> Result<Target, BadValue> {
+fn parse_service_target(text: &str, reference: &str) -> Result<Target, BadValue> {
     // Kubernetes object names are DNS labels (RFC 1123 §2.1).
     let is_label = |label: &str| {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
@@ -168,7 +170,7 @@ fn redact_url(url: &str) -> String {
 }
 
 /// Parses the path and optional query of a request that Weir originates, such as a health check.
-pub(crate) fn request_path(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_request_path(text: &str) -> Result<String, BadValue> {
     let (bare, query) = text.split_once('?').unwrap_or((text, ""));
     let plain = parse_url_path(bare).is_ok() && query.bytes().all(|b| b.is_ascii_graphic() && b != b'#');
     if plain && text.len() <= PATH_BYTES_MAX {
@@ -180,7 +182,7 @@ pub(crate) fn request_path(text: &str) -> Result<String, BadValue> {
 }
 
 /// Reads a host name or address without a port.
-pub(crate) fn server_name(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_server_name(text: &str) -> Result<String, BadValue> {
     if is_host_name(text) || text.parse::<IpAddr>().is_ok() {
         Ok(text.to_owned())
     } else {
@@ -189,7 +191,7 @@ pub(crate) fn server_name(text: &str) -> Result<String, BadValue> {
 }
 
 /// Reads a sync mode.
-pub(crate) fn sync_mode(text: &str) -> Result<SyncMode, BadValue> {
+pub(crate) fn parse_sync_mode(text: &str) -> Result<SyncMode, BadValue> {
     text.parse::<SyncMode>().or_else(|error| {
         let problem = error.to_string();
         fail(problem, did_you_mean(text, ["local", "gossip", "bounded"]))
@@ -197,13 +199,13 @@ pub(crate) fn sync_mode(text: &str) -> Result<SyncMode, BadValue> {
 }
 
 /// Parses the policy for requests that cannot be counted because the counter table is full.
-pub(crate) fn overflow(text: &str) -> Result<OverflowPolicy, BadValue> {
+pub(crate) fn parse_overflow_policy(text: &str) -> Result<OverflowPolicy, BadValue> {
     text.parse::<OverflowPolicy>()
         .or_else(|error| fail(error.to_string(), did_you_mean(text, ["deny", "allow"])))
 }
 
 /// Reads a cluster id.
-pub(crate) fn cluster_id(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_cluster_id(text: &str) -> Result<String, BadValue> {
     if (1..=64).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
     } else {
@@ -213,8 +215,8 @@ pub(crate) fn cluster_id(text: &str) -> Result<String, BadValue> {
 }
 
 /// Parses a socket address that peers can reach: a specific IP address and a nonzero port.
-pub(crate) fn peer_addr(text: &str) -> Result<SocketAddr, BadValue> {
-    let address = socket_addr(text)?;
+pub(crate) fn parse_peer_addr(text: &str) -> Result<SocketAddr, BadValue> {
+    let address = parse_socket_addr(text)?;
     if address.ip().is_unspecified() || address.port() == 0 {
         let problem = format!("`{address}` is not reachable by peers");
         return fail(problem, "use a specific IP address and a non-zero port");
@@ -223,7 +225,7 @@ pub(crate) fn peer_addr(text: &str) -> Result<SocketAddr, BadValue> {
 }
 
 /// Parses the `HOST:PORT` of a seed node.
-pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_seed(text: &str) -> Result<String, BadValue> {
     let remedy = "use HOST:PORT, such as `10.0.0.2:7946` or `weir-0.weir:7946`";
     let problem = || format!("invalid seed address `{}`", sanitize_for_message(text));
     let Some((host, port)) = text.rsplit_once(':') else {
@@ -238,18 +240,18 @@ pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
 }
 
 /// Parses the `NAME:PORT` for DNS peer discovery. IP addresses are rejected.
-pub(crate) fn discovery_name(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_discovery_name(text: &str) -> Result<String, BadValue> {
     let remedy = "use NAME:PORT, such as `weir-peers:7946`";
     if text.parse::<SocketAddr>().is_ok() {
         let sanitized = sanitize_for_message(text);
         let problem = format!("expected a DNS name, found IP address `{sanitized}`");
         return fail(problem, "move it to `cluster.seeds` (--seed)");
     }
-    seed(text).or_else(|_| invalid("DNS name and port", text, remedy))
+    parse_seed(text).or_else(|_| invalid("DNS name and port", text, remedy))
 }
 
 /// Parses a file path.
-pub(crate) fn path(text: &str) -> Result<PathBuf, BadValue> {
+pub(crate) fn parse_file_path(text: &str) -> Result<PathBuf, BadValue> {
     if text.is_empty() || text.contains('\0') {
         return fail("invalid file path", "");
     }
@@ -257,7 +259,7 @@ pub(crate) fn path(text: &str) -> Result<PathBuf, BadValue> {
 }
 
 /// Reads a secret of several lines, such as a keyring.
-pub(crate) fn multiline_secret(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_multiline_secret(text: &str) -> Result<String, BadValue> {
     if text.trim().is_empty() || text.len() > 4096 {
         return fail("the secret is empty or too long", "");
     }
@@ -265,7 +267,7 @@ pub(crate) fn multiline_secret(text: &str) -> Result<String, BadValue> {
 }
 
 /// Parses a CIDR range. A bare IP address is a range of one address.
-pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, BadValue> {
+pub(crate) fn parse_network(text: &str) -> Result<ipnet::IpNet, BadValue> {
     let address = text.parse::<IpAddr>().map(ipnet::IpNet::from);
     let network = address.or_else(|_| text.parse());
     network
@@ -286,10 +288,10 @@ fn unmap_ipv4(network: ipnet::IpNet) -> ipnet::IpNet {
 
 /// Parses a `tracing` filter. A word that resembles a log level is rejected, because the crate would treat a misspelled level
 /// as a target name.
-pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
-    const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+pub(crate) fn parse_log_filter(text: &str) -> Result<String, BadValue> {
+    const LOG_LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
     // As a target name, any of these would turn all logging off.
-    const OTHER_LEVELS: [&str; 9] = [
+    const UNSUPPORTED_LOG_LEVELS: [&str; 9] = [
         "all", "alert", "crit", "critical", "fatal", "none", "notice", "quiet", "verbose",
     ];
     let parts = text.split(',').map(|part| {
@@ -302,12 +304,12 @@ pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
     let text = &*parts.collect::<Vec<_>>().join(",");
     for part in text.split(',').map(str::trim) {
         let level = part.rsplit_once('=').map_or(part, |(_, level)| level);
-        if OTHER_LEVELS.contains(&level.to_lowercase().as_str()) {
+        if UNSUPPORTED_LOG_LEVELS.contains(&level.to_lowercase().as_str()) {
             let remedy = "use `error`, `warn`, `info`, `debug` or `off`";
             return fail(format!("unknown log level `{level}`"), remedy);
         }
-        let remedy = did_you_mean(level, LEVELS);
-        if !LEVELS.contains(&level.to_lowercase().as_str()) && !remedy.is_empty() {
+        let remedy = did_you_mean(level, LOG_LEVELS);
+        if !LOG_LEVELS.contains(&level.to_lowercase().as_str()) && !remedy.is_empty() {
             let problem = format!("unknown log level `{}`", sanitize_for_message(level));
             return fail(problem, remedy);
         }
@@ -378,5 +380,5 @@ pub(crate) fn pem(text: &str) -> Result<PathBuf, BadValue> {
         let problem = "expected a file path or inline PEM";
         return fail(problem, format!("inline PEM must start with `{PEM_PREFIX}`"));
     }
-    path(text)
+    parse_file_path(text)
 }

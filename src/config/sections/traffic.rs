@@ -7,16 +7,16 @@ use weir_auth::Consumer;
 use weir_rules::{Selector, SyncMode};
 
 use super::consumers::consumer;
-use super::names::{NameRegistry, unique_name};
+use super::names::{NameRegistry, read_unique_name};
 use super::routes;
 use super::routes::reader::RouteDefaults;
-use super::routes::settings::{IDLE_TIMEOUT, RESPOND_WITH_QUOTA};
+use super::routes::settings::{IDLE_TIMEOUT, RESPOND_WITH_QUOTA_USAGE};
 use super::rules::{self, rule};
 use super::server::{dns, listeners};
 use super::upstreams::timeouts::{UpstreamTimeouts, extend_default_timeouts};
 use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::maxima;
-use crate::model::extensions::Extensions;
+use crate::model::extensions::ExtraRouteAndConsumerSettings;
 use crate::model::replication::BoundedConfig;
 use crate::model::routes::llm::LlmConfig;
 use crate::model::routes::route::{FixedResponse, RouteAction, RouteConfig, RoutingConfig};
@@ -37,7 +37,7 @@ pub(crate) struct TrafficConfig {
     pub(crate) upstreams: Vec<UpstreamConfig>,
     pub(crate) routing: RoutingConfig,
     pub(crate) routes: Vec<RouteConfig>,
-    pub(crate) extensions: Extensions,
+    pub(crate) extensions: ExtraRouteAndConsumerSettings,
 }
 
 /// Reads the traffic sections, then checks that all referenced names exist and that every rule can apply. `modes` has the
@@ -52,20 +52,20 @@ pub(crate) fn read(
     surroundings: &HostInfo,
     report: &ErrorCollector,
 ) -> TrafficConfig {
-    let (consumer_groups, consumers) = consumer::read(root, &mut names, report);
+    let (consumer_groups, consumers) = consumer::read_groups_and_consumers(root, &mut names, report);
     let dns = dns::read(root);
     dns.check(&root.at, report);
-    let routing = routes::reader::routing(root);
-    let all_routes = routes::reader::all_routes(root, &mut names, routing, report);
-    let upstream_sections = root.sections_up_to("upstreams", maxima::UPSTREAMS);
-    let route_sections = root.sections_up_to("routes", maxima::ROUTES);
+    let routing = routes::reader::read_routing(root);
+    let all_routes = routes::reader::read_route_defaults(root, &mut names, routing, report);
+    let upstream_sections = root.sections_up_to("upstreams", maxima::UPSTREAMS_MAX);
+    let route_sections = root.sections_up_to("routes", maxima::ROUTES_MAX);
     let (upstream_count, route_count) = (upstream_sections.len(), route_sections.len());
     let upstreams: Vec<_> = upstream_sections
-        .filter_map(|section| upstream(section, &mut names, surroundings, report))
+        .filter_map(|section| read_upstream(section, &mut names, surroundings, report))
         .collect();
     let mut routes = Vec::with_capacity(route_count);
     for section in route_sections {
-        let route = route(section, &mut names, (routing, &all_routes), report);
+        let route = read_route(section, &mut names, (routing, &all_routes), report);
         // Cloning drops the spare capacity of the route's vectors.
         routes.extend(route.iter().cloned());
     }
@@ -79,7 +79,7 @@ pub(crate) fn read(
             }),
             ..RouteConfig::catch_all("", &all_routes)
         });
-        names.routes.insert("default".to_owned(), at.clone());
+        names.route_locations.insert("default".to_owned(), at.clone());
     } else if route_count == 0 && !(upstream_count == 0 && allows_no_routes) {
         let remedy = "add an upstream to the file, or pass --upstream http://HOST:PORT";
         root.require_elements("upstreams", remedy);
@@ -98,13 +98,13 @@ pub(crate) fn read(
         }
         let only = upstreams.first();
         routes.extend(only.map(|upstream| RouteConfig::catch_all(&upstream.name, &all_routes)));
-        names.routes.insert("default".to_owned(), at.clone());
+        names.route_locations.insert("default".to_owned(), at.clone());
     }
     let rules: Vec<_> = root
-        .sections_up_to("rules", maxima::RULES)
+        .sections_up_to("rules", maxima::RULES_MAX)
         .flat_map(|section| rule::read(section, &mut names, modes, report))
         .collect();
-    names.add_refs(global.exempt.iter().chain(&global.deny));
+    names.add_selector_refs(global.exempt.iter().chain(&global.deny));
     rules::reachability::check_reachable(
         &rules,
         (&routes, &names.extensions),
@@ -112,8 +112,8 @@ pub(crate) fn read(
         root.is_section("ratelimit"),
         report,
     );
-    routes::conflicts::report_ambiguous(&routes, &at, |name| names.routes.get(name), report);
-    names.report_unknown(report);
+    routes::conflicts::report_ambiguous_routes(&routes, &at, |name| names.route_locations.get(name), report);
+    names.report_unknown_refs(report);
     let values = |named: Vec<Spanned<Selector>>| named.into_iter().map(|found| found.value).collect();
     TrafficConfig {
         consumer_groups,
@@ -129,32 +129,32 @@ pub(crate) fn read(
     }
 }
 
-pub(super) fn upstream(
+pub(super) fn read_upstream(
     mut section: Section<'_>,
     names: &mut NameRegistry,
     surroundings: &HostInfo,
     report: &ErrorCollector,
 ) -> Option<UpstreamConfig> {
-    let name = unique_name(&mut section, &mut names.upstreams, report);
+    let name = read_unique_name(&mut section, &mut names.upstream_locations, report);
     let timeouts = UpstreamTimeouts::read(&mut section);
     names
         .upstream_timeouts
         .extend(name.clone().map(|name| (name, timeouts)));
-    super::upstreams::upstream::upstream(section, name, timeouts, surroundings, report)
+    super::upstreams::upstream::read_upstream(section, name, timeouts, surroundings, report)
 }
 
-pub(super) fn route(
+pub(super) fn read_route(
     mut section: Section<'_>,
     names: &mut NameRegistry,
     common: (RoutingConfig, &RouteDefaults),
     report: &ErrorCollector,
 ) -> Option<RouteConfig> {
-    let name = unique_name(&mut section, &mut names.routes, report);
-    let listeners = route_listeners(&mut section, names);
-    let auth =
-        super::consumers::auth::auth(&mut section, names, report).unwrap_or_else(|| common.1.auth.clone());
+    let name = read_unique_name(&mut section, &mut names.route_locations, report);
+    let listeners = read_route_listeners(&mut section, names);
+    let auth = super::consumers::auth::read_auth(&mut section, names, report)
+        .unwrap_or_else(|| common.1.auth.clone());
     let passthrough = section.locate("tls_passthrough");
-    if section.is_section("respond") && section.section("respond").read(&RESPOND_WITH_QUOTA) {
+    if section.is_section("respond") && section.section("respond").read(&RESPOND_WITH_QUOTA_USAGE) {
         names.extensions.quota_routes.extend(name.clone());
         let respond = section.section("respond");
         for key in ["status", "body", "content_type"]
@@ -164,9 +164,9 @@ pub(super) fn route(
             respond.reject(key, "cannot be combined with `quota`", "remove it");
         }
     }
-    let idle = section.optional(&IDLE_TIMEOUT);
+    let idle = section.read_optional(&IDLE_TIMEOUT);
     let llm = LlmConfig::read(&mut section, &mut names.upstream_refs, report);
-    let route = routes::reader::read(
+    let route = routes::reader::read_route(
         section,
         name,
         common,
@@ -194,9 +194,9 @@ pub(super) fn route(
 }
 
 /// Reads the deduplicated listener names of a route. An empty list means all listeners.
-fn route_listeners(section: &mut Section<'_>, names: &mut NameRegistry) -> Vec<String> {
+fn read_route_listeners(section: &mut Section<'_>, names: &mut NameRegistry) -> Vec<String> {
     section.reject_empty_list("listeners", "add at least one listener name, or remove the key");
-    let found = section.values("listeners", listeners::listener_name);
+    let found = section.values("listeners", listeners::parse_listener_name);
     let mut listeners = found.map_or(Vec::new(), |list| list.value);
     let mut seen = HashSet::new();
     listeners.retain(|found| seen.insert(found.value.clone()));

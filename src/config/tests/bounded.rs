@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use weir_rules::{OverflowPolicy, SyncMode};
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::{Config, NoSharePolicy};
 
 fn load(text: &str) -> Config {
-    Config::from_yaml("w.yaml", &with_base(text)).unwrap()
+    Config::from_yaml("w.yaml", &prepend_base_yaml(text)).unwrap()
 }
 
 #[test]
@@ -72,7 +72,10 @@ fn settings_that_bounded_mode_cannot_enforce_are_rejected() {
             "w.yaml:4:28: rules[0].windows",
         ),
     ] {
-        assert_eq!(errors(&with_base(text)), [format!("{at}: {refused}")]);
+        assert_eq!(
+            collect_config_errors(&prepend_base_yaml(text)),
+            [format!("{at}: {refused}")]
+        );
     }
     for text in [
         "rules: [{name: a, windows: 5/day}]",
@@ -88,16 +91,16 @@ fn settings_that_bounded_mode_cannot_enforce_are_rejected() {
 fn a_mode_that_is_set_at_run_time_is_held_to_the_same_rules() {
     let own = "{name: b, mode: local, windows: 5/year}";
     let config = load(&format!("rules: [{{name: a, windows: [1/hour, 5/day]}}, {own}]"));
-    let objection = config.mode_conflict(SyncMode::Bounded).unwrap();
+    let objection = config.describe_sync_mode_conflict(SyncMode::Bounded).unwrap();
     assert!(
         objection.starts_with("rule `a`: window 5/day is too long for bounded mode"),
         "{objection}"
     );
-    assert_eq!(config.mode_conflict(SyncMode::Local), None);
+    assert_eq!(config.describe_sync_mode_conflict(SyncMode::Local), None);
     let short = load(&format!("rules: [{{name: a, windows: 1/hour}}, {own}]"));
-    assert_eq!(short.mode_conflict(SyncMode::Bounded), None);
+    assert_eq!(short.describe_sync_mode_conflict(SyncMode::Bounded), None);
     let allowed = "bounded: {allow_long_windows: true}\nrules: [{name: a, windows: 5/day}]";
-    assert_eq!(load(allowed).mode_conflict(SyncMode::Bounded), None);
+    assert_eq!(load(allowed).describe_sync_mode_conflict(SyncMode::Bounded), None);
 }
 
 #[test]
@@ -134,7 +137,7 @@ fn values_out_of_bounds_are_refused_with_the_remedy() {
             "sync.mode: unknown sync mode `bound`: expected `local`, `gossip` or `bounded`; did you mean `bounded`?",
         ),
     ] {
-        let errors = errors(&with_base(text));
+        let errors = collect_config_errors(&prepend_base_yaml(text));
         assert_eq!(errors.len(), 1, "{errors:?}");
         assert!(errors[0].ends_with(expected), "{errors:?}");
     }

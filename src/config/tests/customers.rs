@@ -1,6 +1,6 @@
 //! Claim and certificate selectors, costs per route, shared counters, reports and quota routes.
 
-use super::errors;
+use super::collect_config_errors;
 use crate::Config;
 use crate::load::layer::Layer;
 
@@ -103,7 +103,7 @@ fn settings_without_effect_are_errors() {
             "cannot be combined with `quota`",
         ),
     ] {
-        let errors = errors(&config_text(rule, route));
+        let errors = collect_config_errors(&config_text(rule, route));
         assert!(
             errors.len() == 1 && errors[0].contains(expected),
             "{rule}: {errors:?}"

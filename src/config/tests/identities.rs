@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use weir_auth::{CredentialHash, CredentialKind};
-use weir_rules::{CountBy, MissingPolicy, Period, Selector};
+use weir_rules::{CountBy, MissingKeyPolicy, Period, Selector};
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::load::layer::Layer;
 use crate::model::config::Config;
 use crate::model::surroundings::HostInfo;
@@ -13,24 +13,28 @@ use crate::model::surroundings::HostInfo;
 const COUNT_BY_YAML: &str = include_str!("../../../docs/examples/count-by.yaml");
 const CONSUMERS_YAML: &str = include_str!("../../../docs/examples/consumers.yaml");
 const EXEMPTIONS_YAML: &str = include_str!("../../../docs/examples/exemptions.yaml");
-const ONE_OF_YAML: &str = include_str!("../../../docs/examples/one-of.yaml");
+const EXCLUSIVE_GROUP_EXAMPLE_YAML: &str = include_str!("../../../docs/examples/one-of.yaml");
 
-fn read(text: &str) -> Config {
+fn load_config(text: &str) -> Config {
     Config::from_yaml("w.yaml", text).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
 #[test]
 fn the_examples_read_back_from_their_json_but_for_their_secrets() {
-    for text in [COUNT_BY_YAML, ONE_OF_YAML] {
-        let config = read(text);
-        assert_eq!(read(&config.to_unredacted_json().to_string()), config);
+    for text in [COUNT_BY_YAML, EXCLUSIVE_GROUP_EXAMPLE_YAML] {
+        let config = load_config(text);
+        assert_eq!(load_config(&config.to_unredacted_json().to_string()), config);
     }
-    let shown = read(EXEMPTIONS_YAML).to_json().to_string();
+    let shown = load_config(EXEMPTIONS_YAML).to_json().to_string();
     assert!(
         shown.contains("header:x-probe=(redacted)") && !shown.contains("7Gv0"),
         "{shown}"
     );
-    let shown = format!("{:?} {}", read(CONSUMERS_YAML), read(CONSUMERS_YAML).to_json());
+    let shown = format!(
+        "{:?} {}",
+        load_config(CONSUMERS_YAML),
+        load_config(CONSUMERS_YAML).to_json()
+    );
     let hash = CredentialHash::of_key(b"alice-paid-key").to_string();
     assert!(
         shown.contains("\"carol\":\"(redacted)\"") && !shown.contains(&hash[10..20]),
@@ -40,7 +44,7 @@ fn the_examples_read_back_from_their_json_but_for_their_secrets() {
 
 #[test]
 fn an_override_inherits_its_rule_for_selected_clients() {
-    let config = read(CONSUMERS_YAML);
+    let config = load_config(CONSUMERS_YAML);
     let rules: Vec<_> = config
         .limits
         .rules
@@ -53,7 +57,7 @@ fn an_override_inherits_its_rule_for_selected_clients() {
     assert_eq!(paid.overrides.as_deref(), Some("plan"));
     assert_eq!(
         (&paid.count_by, paid.missing),
-        (&CountBy::Consumer, MissingPolicy::Skip)
+        (&CountBy::Consumer, MissingKeyPolicy::Skip)
     );
     assert_eq!(paid.set(), config.limits.rules[2].set());
     assert_ne!(paid.id(Period::Minute), config.limits.rules[2].id(Period::Minute));
@@ -73,7 +77,7 @@ fn an_override_inherits_its_rule_for_selected_clients() {
 #[test]
 fn nodes_compare_rule_selectors() {
     let base = "rules: [{name: a, for: 10.0.0.0/8, windows: 5/minute}]";
-    let digest = |text: &str| read(&with_base(text)).digest();
+    let digest = |text: &str| load_config(&prepend_base_yaml(text)).digest();
     for other in [
         base.replace("10.", "11."),
         base.replace("for:", "exempt:"),
@@ -181,7 +185,7 @@ fn what_can_never_apply_or_names_nobody_is_refused_with_its_line_and_a_remedy() 
             "rules[0].for: must not be empty; add at least one entry",
         ),
     ] {
-        let errors = errors(&with_base(&format!("{consumers}{text}")));
+        let errors = collect_config_errors(&prepend_base_yaml(&format!("{consumers}{text}")));
         assert!(
             errors.iter().any(|error| error.contains(expected)),
             "{text}\n{errors:#?}"
@@ -192,7 +196,7 @@ fn what_can_never_apply_or_names_nobody_is_refused_with_its_line_and_a_remedy() 
         "rules: [{name: a, windows: 5/minute, by: consumer, missing: deny}]",
         "limits: {deny: group:free}",
     ] {
-        let errors = errors(&with_base(
+        let errors = collect_config_errors(&prepend_base_yaml(
             &format!("{consumers}{text}").replace("auth: on", "auth: off"),
         ));
         assert!(
@@ -226,7 +230,7 @@ fn consumers_are_unique_and_no_message_repeats_a_secret() {
         ("- {name: ' a'}", "or surrounding spaces"),
         ("- {nam: a}", "did you mean `name`?"),
     ] {
-        let errors = errors(&with_base(&format!("consumers:\n{text}")));
+        let errors = collect_config_errors(&prepend_base_yaml(&format!("consumers:\n{text}")));
         assert!(
             errors.iter().any(|error| error.contains(expected)),
             "{text}\n{errors:#?}"
@@ -247,7 +251,7 @@ fn consumers_are_unique_and_no_message_repeats_a_secret() {
         ("{anonymous: guest}", "unknown consumer `guest`"),
         ("yes", "invalid value `yes`"),
     ] {
-        let errors = errors(&with_base(&format!("all_routes: {{auth: {text}}}")));
+        let errors = collect_config_errors(&prepend_base_yaml(&format!("all_routes: {{auth: {text}}}")));
         assert!(
             errors.iter().any(|error| error.contains(expected)),
             "{text}\n{errors:#?}"
@@ -257,7 +261,7 @@ fn consumers_are_unique_and_no_message_repeats_a_secret() {
 
 #[test]
 fn a_file_of_consumers_adds_to_those_of_the_configuration() {
-    let base = with_base(
+    let base = prepend_base_yaml(
         "all_routes: {auth: on}\nconsumers_file: more.yaml\nconsumers: [{name: a}]\nrules: [{name: r, for: consumer:b, windows: 5/minute}]",
     );
     let load = |text: &str| {
@@ -295,7 +299,7 @@ fn a_file_of_consumers_adds_to_those_of_the_configuration() {
 #[test]
 fn unsafe_or_contradictory_jwt_issuers_are_rejected() {
     let load = |issuer: &str| {
-        let text = with_base(&format!("consumers: [{{name: a, tokens: [{{{issuer}}}]}}]"));
+        let text = prepend_base_yaml(&format!("consumers: [{{name: a, tokens: [{{{issuer}}}]}}]"));
         Config::from_yaml("w.yaml", &text)
     };
     for (issuer, expected) in [

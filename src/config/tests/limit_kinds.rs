@@ -2,14 +2,14 @@
 
 use weir_rules::{Rule, SyncMode};
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::Config;
 
 fn load(rules: &str) -> Config {
-    Config::from_yaml("w.yaml", &with_base(&format!("rules:\n{rules}\n"))).unwrap()
+    Config::from_yaml("w.yaml", &prepend_base_yaml(&format!("rules:\n{rules}\n"))).unwrap()
 }
 
-fn limits(rule: &Rule) -> String {
+fn format_limits(rule: &Rule) -> String {
     let texts: Vec<_> = rule.windows.iter().map(ToString::to_string).collect();
     texts.join(", ")
 }
@@ -21,7 +21,12 @@ fn overrides_replace_the_limits_and_inherit_the_queue_and_the_ban() {
          queue: {wait: 1s}\n    ban: {after: 20/minute, for: 31d}\n    overrides:\n      \
          - {name: b, for: private, rate: 7/minute, queue: {wait: 90s, requests_max: 3}}",
     );
-    let all: Vec<_> = config.limits.rules.iter().map(|rule| limits(rule)).collect();
+    let all: Vec<_> = config
+        .limits
+        .rules
+        .iter()
+        .map(|rule| format_limits(rule))
+        .collect();
     assert_eq!(
         all,
         [
@@ -77,7 +82,7 @@ fn contradictions_are_reported_at_their_key() {
         ("windows: 5/day, queue: {requests_max: 5}", "queue.wait: missing"),
         ("windows: 5/day, ban: {after: 5/minute}", "ban.for: missing"),
     ] {
-        let errors = errors(&with_base(&format!("rules:\n  - {{name: a, {keys}}}\n")));
+        let errors = collect_config_errors(&prepend_base_yaml(&format!("rules:\n  - {{name: a, {keys}}}\n")));
         let is_reported = errors
             .iter()
             .any(|error| error.contains(&format!("rules[0].{expected}")));
@@ -96,7 +101,8 @@ fn a_live_switch_to_bounded_mode_is_refused_for_buckets_and_concurrency_only() {
             false,
         ),
     ] {
-        let objection = load(&format!("  - {{name: a, {keys}}}")).mode_conflict(SyncMode::Bounded);
+        let objection =
+            load(&format!("  - {{name: a, {keys}}}")).describe_sync_mode_conflict(SyncMode::Bounded);
         assert_eq!(objection.is_some(), is_refused, "{keys}: {objection:?}");
     }
 }
@@ -110,7 +116,7 @@ fn a_live_change_can_set_any_kind_and_keeps_the_ban() {
         windows,
         ..rule.rule.clone()
     };
-    assert_eq!(limits(&changed), "3 concurrent, ban 2h after 9/day");
+    assert_eq!(format_limits(&changed), "3 concurrent, ban 2h after 9/day");
     let refusal = config
         .check_rule_windows(rule, &texts, SyncMode::Bounded)
         .unwrap_err();
@@ -129,7 +135,7 @@ fn settings_that_disable_leases_are_warned_about() {
         ("frame_version: 4", "concurrent: 2, mode: local", None),
         ("frame_version: 4", "windows: 2/second", None),
     ] {
-        let text = with_base(&format!("sync: {{{sync}}}\nrules: [{{name: a, {keys}}}]\n"));
+        let text = prepend_base_yaml(&format!("sync: {{{sync}}}\nrules: [{{name: a, {keys}}}]\n"));
         let layer = crate::load::layer::Layer::from_yaml("w.yaml", &text).unwrap();
         let warnings = Config::from_yaml("w.yaml", &text).unwrap().warnings(&layer);
         assert_eq!(

@@ -1,6 +1,6 @@
 //! Tests the parsing and the error messages of listeners and client IP settings.
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::diagnostics::error::Origin;
 use crate::load::layer::Layer;
 use crate::model::listeners::{ClientAuth, TlsVersion};
@@ -12,7 +12,7 @@ const CERTIFICATES: &str = "certificates: [{cert: c, key: k}]";
 
 #[test]
 fn a_listener_is_an_address_or_a_section() {
-    let text = with_base(
+    let text = prepend_base_yaml(
         "listen:\n- 127.0.0.1:80\n- address: '[::1]:443'\n  name: secure\n  proxy_protocol: true\n  tls:\n    \
          certificates:\n    - {cert: a.pem, key: a.key}\n    - {cert: b.pem, key: b.key, hosts: ['*.B.test', c.test]}\n    \
          min_version: 1.3\n    client_ca: ca.pem\n    client_auth: optional\n    forward_client_cert: true\n\
@@ -49,7 +49,7 @@ fn a_listener_is_an_address_or_a_section() {
     );
 
     let alone = format!("listen: {{address: '127.0.0.1:443', tls: {{{CERTIFICATES}, client_ca: x}}}}");
-    let config = Config::from_yaml("w.yaml", &with_base(&alone)).unwrap();
+    let config = Config::from_yaml("w.yaml", &prepend_base_yaml(&alone)).unwrap();
     let tls = config.listen[0].tls.as_ref().unwrap();
     let auth = tls.client_auth.as_ref().unwrap();
     assert_eq!(
@@ -158,7 +158,11 @@ fn each_wrong_listener_is_reported() {
             "w.yaml:3:23: limits.ipv6_prefix: `129` is out of range; use 1 to 128",
         ),
     ] {
-        assert_eq!(errors(&with_base(&text)), [expected], "{text}");
+        assert_eq!(
+            collect_config_errors(&prepend_base_yaml(&text)),
+            [expected],
+            "{text}"
+        );
     }
 }
 
@@ -166,7 +170,7 @@ fn each_wrong_listener_is_reported() {
 fn inline_pem_is_accepted_and_redacted() {
     let text = "listen:\n  address: 127.0.0.1:1\n  tls:\n    certificates:\n    - cert: a.pem\n      key: |\n        \
                 -----BEGIN PRIVATE KEY-----\n        c2VjcmV0\n        -----END PRIVATE KEY-----\n";
-    let config = Config::from_yaml("w.yaml", &with_base(text)).unwrap();
+    let config = Config::from_yaml("w.yaml", &prepend_base_yaml(text)).unwrap();
     let [certificate] = &*config.listen[0].tls.as_ref().unwrap().certificates else {
         panic!("one certificate")
     };
@@ -184,10 +188,10 @@ fn inline_pem_is_accepted_and_redacted() {
 #[test]
 fn a_program_may_have_no_listener_yet_and_a_file_may_not() {
     let nobody = "w.yaml:3:9: listen: must not be empty; add an address, such as `127.0.0.1:8000`";
-    assert_eq!(errors(&with_base("listen: []")), [nobody]);
+    assert_eq!(collect_config_errors(&prepend_base_yaml("listen: []")), [nobody]);
     let mut layer = Layer::default();
     layer.set_list(&["listen"], &Origin::Nowhere, &[]);
-    let layer = layer.over(Layer::from_yaml("w.yaml", &with_base("")).unwrap());
+    let layer = layer.over(Layer::from_yaml("w.yaml", &prepend_base_yaml("")).unwrap());
     let config = Config::resolve(layer, &HostInfo::default()).unwrap();
     assert!(config.listen.is_empty());
 }
@@ -197,7 +201,7 @@ fn routes_name_existing_listeners_and_conflict_only_on_shared_ones() {
     let text = |routes: &str| {
         let listen =
             "[127.0.0.1:1, {address: '127.0.0.1:2', name: inner}, {address: '127.0.0.1:3', name: outer}]";
-        with_base(&format!("listen: {listen}\nroutes:\n{routes}"))
+        prepend_base_yaml(&format!("listen: {listen}\nroutes:\n{routes}"))
     };
     let route = |name: &str, more: &str| format!("- {{name: {name}, upstream: app{more}}}\n");
     let with = |first: &str, second: &str| text(&(route("r", first) + &route("s", second)));
@@ -214,7 +218,7 @@ fn routes_name_existing_listeners_and_conflict_only_on_shared_ones() {
         ("", ", listeners: outer"),
         (", listeners: [outer, inner]", ", listeners: inner"),
     ] {
-        let errors = errors(&with(first, second));
+        let errors = collect_config_errors(&with(first, second));
         let expected =
             "w.yaml:6:10: routes[1].name: same match as route `r`: any host and `/`; remove one of them";
         assert_eq!(errors, [expected], "{first} {second}");
@@ -236,7 +240,7 @@ fn routes_name_existing_listeners_and_conflict_only_on_shared_ones() {
         ),
     ] {
         let route = route("r", &format!(", listeners: {listeners}"));
-        assert_eq!(errors(&text(&route)), [expected], "{route}");
+        assert_eq!(collect_config_errors(&text(&route)), [expected], "{route}");
     }
 }
 
@@ -286,6 +290,6 @@ fn forward_auth_needs_trusted_proxies_and_warns_of_each_limit_that_it_cannot_enf
             setting,
             "{route} {rule}"
         );
-        assert_eq!(config.forward_auth_gap().is_some(), setting.is_some());
+        assert_eq!(config.forward_auth_limit_warning().is_some(), setting.is_some());
     }
 }

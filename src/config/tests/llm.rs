@@ -93,7 +93,7 @@ fn forward_auth_reports_a_route_that_lists_models() {
     for (llm, has_gap) in [("on", false), ("{models: {m: a}}", true)] {
         let text = format!("{BASE_YAML}{listen}\nroutes: [{{name: r, upstream: a, llm: {llm}}}]");
         let config = Config::from_yaml("test", &text).unwrap();
-        assert_eq!(config.forward_auth_gap().is_some(), has_gap, "{llm}");
+        assert_eq!(config.forward_auth_limit_warning().is_some(), has_gap, "{llm}");
     }
 }
 

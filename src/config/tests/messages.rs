@@ -1,6 +1,6 @@
 //! Tests the exact error messages for invalid configurations.
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::Config;
 use crate::load::yaml_parser::FILE_BYTES_MAX;
 
@@ -161,7 +161,11 @@ fn each_wrong_value_is_reported_with_its_place_key_and_remedy() {
              as `10.0.0.0/8`",
         ),
     ] {
-        assert_eq!(errors(&with_base(text)), [expected], "{text}");
+        assert_eq!(
+            collect_config_errors(&prepend_base_yaml(text)),
+            [expected],
+            "{text}"
+        );
     }
 }
 
@@ -202,7 +206,7 @@ fn each_wrong_rule_upstream_and_route_is_reported() {
             "w.yaml:1:1: routes: 2 upstreams are defined, but no route selects one; add at least one route",
         ),
     ] {
-        let actual = errors(&format!("node_id: a\n{text}"));
+        let actual = collect_config_errors(&format!("node_id: a\n{text}"));
         assert_eq!(actual, [expected], "{text}");
     }
     for (text, expected) in [
@@ -260,7 +264,11 @@ fn each_wrong_rule_upstream_and_route_is_reported() {
               unknown sync mode `gosip`: expected `local`, `gossip` or `bounded`; did you mean `gossip`?",
         ),
     ] {
-        assert_eq!(errors(&with_base(text)), [expected], "{text}");
+        assert_eq!(
+            collect_config_errors(&prepend_base_yaml(text)),
+            [expected],
+            "{text}"
+        );
     }
     for (text, place, nearest) in [
         ("windows: 5/minit", "w.yaml:3:28: rules[0].windows: ", "`minute`"),
@@ -270,7 +278,7 @@ fn each_wrong_rule_upstream_and_route_is_reported() {
             "`upstream`",
         ),
     ] {
-        let errors = errors(&with_base(&format!("rules: [{{name: r, {text}}}]")));
+        let errors = collect_config_errors(&prepend_base_yaml(&format!("rules: [{{name: r, {text}}}]")));
         assert_eq!(errors.len(), 1, "{errors:?}");
         assert!(
             errors[0].starts_with(place) && errors[0].contains(nearest),
@@ -278,7 +286,9 @@ fn each_wrong_rule_upstream_and_route_is_reported() {
         );
     }
     for window in ["0/minute", "1000000000001/minute", "5", "x/minute"] {
-        let errors = errors(&with_base(&format!("rules: [{{name: r, windows: {window}}}]")));
+        let errors = collect_config_errors(&prepend_base_yaml(&format!(
+            "rules: [{{name: r, windows: {window}}}]"
+        )));
         assert!(
             errors[0].starts_with("w.yaml:3:28: rules[0].windows: "),
             "{errors:?}"
@@ -361,7 +371,7 @@ fn text_that_is_no_plain_yaml_tree_is_refused_at_its_place() {
             "w.yaml:1:1: expected a mapping, found a list; add indented `KEY: VALUE` lines below it",
         ),
     ] {
-        assert_eq!(errors(text)[0], expected);
+        assert_eq!(collect_config_errors(text)[0], expected);
     }
     // Flags beside it would otherwise make it an empty file.
     crate::load::layer::Layer::from_yaml("w.yaml", "- a").unwrap_err();
@@ -371,7 +381,7 @@ fn text_that_is_no_plain_yaml_tree_is_refused_at_its_place() {
 fn lists_are_bounded_and_errors_are_counted_beyond_a_hundred() {
     let rules = |count: usize| {
         let rules = (0..count).map(|index| format!("- {{name: r{index}, windows: 5/minute}}\n"));
-        with_base(&format!("rules:\n{}", rules.collect::<String>()))
+        prepend_base_yaml(&format!("rules:\n{}", rules.collect::<String>()))
     };
     assert_eq!(
         Config::from_yaml("w.yaml", &rules(10_000))
@@ -382,10 +392,10 @@ fn lists_are_bounded_and_errors_are_counted_beyond_a_hundred() {
         10_000
     );
     assert_eq!(
-        errors(&rules(10_001)),
+        collect_config_errors(&rules(10_001)),
         ["w.yaml:4:3: rules: too many items (10001); the maximum is 10000"]
     );
-    let wrong = with_base(&format!("cluster: {{seeds: [{}]}}", "x, ".repeat(150)));
+    let wrong = prepend_base_yaml(&format!("cluster: {{seeds: [{}]}}", "x, ".repeat(150)));
     let errors = Config::from_yaml("w.yaml", &wrong).unwrap_err();
     assert_eq!(errors.as_slice().len(), 100);
     assert!(errors.to_string().ends_with("\nand 50 more"));
@@ -393,6 +403,6 @@ fn lists_are_bounded_and_errors_are_counted_beyond_a_hundred() {
 
 #[test]
 fn a_log_filter_with_a_leading_space_and_a_multibyte_character_is_an_error() {
-    let errors = errors(&with_base("log: {filter: ' é=debug'}\n"));
+    let errors = collect_config_errors(&prepend_base_yaml("log: {filter: ' é=debug'}\n"));
     assert!(errors[0].contains("invalid log filter"), "{errors:?}");
 }

@@ -38,7 +38,7 @@ const ROUTES_YAML: &str = include_str!("../../../docs/examples/routes.yaml");
 const BASE_YAML: &str = "node_id: a\nupstreams: [{name: app, targets: [http://h:1]}]\n";
 
 /// The configurations of `docs/examples`, with the names of their files.
-pub(super) fn examples() -> Vec<(String, String)> {
+pub(super) fn read_example_files() -> Vec<(String, String)> {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../..")
         .join("docs/examples");
@@ -57,12 +57,12 @@ pub(super) fn examples() -> Vec<(String, String)> {
     examples
 }
 
-fn errors(text: &str) -> Vec<String> {
+fn collect_config_errors(text: &str) -> Vec<String> {
     let errors = Config::from_yaml("w.yaml", text).unwrap_err();
     errors.as_slice().iter().map(ToString::to_string).collect()
 }
 
-fn with_base(text: &str) -> String {
+fn prepend_base_yaml(text: &str) -> String {
     format!("{BASE_YAML}{text}")
 }
 
@@ -87,14 +87,15 @@ fn two_rules_of_one_name_are_refused_where_the_second_stands() {
 
 #[test]
 fn an_alias_stands_for_its_value() {
-    let text = with_base("rules:\n- {name: a, windows: &w [5/minute, 9/hour]}\n- {name: b, windows: *w}\n");
+    let text =
+        prepend_base_yaml("rules:\n- {name: a, windows: &w [5/minute, 9/hour]}\n- {name: b, windows: *w}\n");
     let config = Config::from_yaml("w.yaml", &text).unwrap();
     assert_eq!(config.limits.rules[0].windows, config.limits.rules[1].windows);
 }
 
 #[test]
 fn merge_keys_fill_in_missing_settings() {
-    let text = with_base(
+    let text = prepend_base_yaml(
         "rules:\n- &a {name: a, windows: 5/minute, by: header:x-a}\n- &b {name: b, windows: 9/hour, mode: local}\n\
          - {<<: *a, name: c, mode: gossip}\n- {name: d, by: ip, <<: [*b, *a]}\n",
     );
@@ -114,7 +115,7 @@ fn merge_keys_fill_in_missing_settings() {
 
 #[test]
 fn the_examples_load_and_read_back_from_their_json() {
-    for (name, text) in examples() {
+    for (name, text) in read_example_files() {
         let layer = Layer::from_yaml(&name, &text).unwrap();
         let config = Config::resolve(layer, &kubernetes_host()).unwrap_or_else(|errors| panic!("{errors}"));
         let json = config.to_unredacted_json().to_string();
@@ -206,7 +207,7 @@ fn the_environment_provides_defaults() {
 
 #[test]
 fn nodes_agree_on_digest_and_identity_key_exactly_when_they_should() {
-    let config = |text: &str| Config::from_yaml("w.yaml", &with_base(text)).unwrap();
+    let config = |text: &str| Config::from_yaml("w.yaml", &prepend_base_yaml(text)).unwrap();
     let rules = "rules: [{name: a, windows: [5/minute, 9/hour]}, {name: b, by: path, windows: 1/day}]";
     let base = config(rules);
     let same = config(
@@ -243,20 +244,20 @@ fn nodes_agree_on_digest_and_identity_key_exactly_when_they_should() {
     );
     assert_ne!(secret.identity_key(), config("cluster: {id: ab}").identity_key());
     // Computed with another implementation; a change would make every client a new one on upgrade.
-    assert_eq!(base.identity_key(), EXPECTED_IDENTITY_KEY);
+    assert_eq!(base.identity_key(), EXPECTED_IDENTITY_HASH_KEY);
 }
 
-const EXPECTED_IDENTITY_KEY: [u8; 16] = [
+const EXPECTED_IDENTITY_HASH_KEY: [u8; 16] = [
     0xa5, 0x3e, 0x1b, 0x42, 0xaa, 0x17, 0x59, 0xdc, 0x48, 0x55, 0x00, 0x42, 0x4d, 0x69, 0x41, 0x37,
 ];
 
 #[test]
 fn secrets_are_neither_shown_nor_repeated() {
-    let text = with_base("admin: {token: hush-a}\ncluster: {identity_secret: hush-b}");
+    let text = prepend_base_yaml("admin: {token: hush-a}\ncluster: {identity_secret: hush-b}");
     let config = Config::from_yaml("w.yaml", &text).unwrap();
     let shown = format!("{config:?} {}", config.to_json());
     assert!(!shown.contains("hush") && shown.contains("(redacted)"), "{shown}");
-    let wrong = errors(&with_base(
+    let wrong = collect_config_errors(&prepend_base_yaml(
         "admin: {token: 'hush hush'}\ncluster: {key: hush, identity_secret: 'hush\t'}",
     ));
     assert_eq!(wrong.len(), 3);

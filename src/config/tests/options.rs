@@ -3,7 +3,7 @@
 use http::{HeaderMap, Method, StatusCode};
 use weir_rules::{Algorithm, HeaderStyle, NoSharePolicy, OverflowPolicy, SyncMode};
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::Config;
 
 const EXAMPLES: [&str; 6] = [
@@ -17,7 +17,7 @@ const EXAMPLES: [&str; 6] = [
 
 #[test]
 fn every_option_becomes_the_value_it_says_and_reads_back() {
-    let full = with_base(
+    let full = prepend_base_yaml(
         "limits: {headers: both, explain_denials: true}\n\
          rules:\n  - name: a\n    windows: [100/minute]\n    algorithm: sliding\n    shadow: true\n    headers: none\n    \
          overflow: allow\n    when_without_share: gossip\n    \
@@ -52,7 +52,7 @@ fn every_option_becomes_the_value_it_says_and_reads_back() {
 #[test]
 fn what_a_mode_cannot_promise_is_refused_with_the_reason() {
     let refused = |mode: &str, option: &str| {
-        errors(&with_base(&format!(
+        collect_config_errors(&prepend_base_yaml(&format!(
             "{mode}\nrules:\n  - {{name: a, windows: [5/minute], {option}}}\n"
         )))
     };
@@ -75,12 +75,12 @@ fn what_a_mode_cannot_promise_is_refused_with_the_reason() {
     }
     // Nor can the cluster be switched to what would be refused, unless the rule has a mode of its own.
     for (mode, is_refused) in [("", true), (", mode: gossip", false)] {
-        let text = with_base(&format!(
+        let text = prepend_base_yaml(&format!(
             "rules: [{{name: a, windows: [5/minute], algorithm: sliding{mode}}}]"
         ));
         let objection = Config::from_yaml("w.yaml", &text)
             .unwrap()
-            .mode_conflict(SyncMode::Bounded);
+            .describe_sync_mode_conflict(SyncMode::Bounded);
         assert_eq!(
             objection.is_some_and(|why| why.starts_with("rule `a`: bounded mode divides an allowance")),
             is_refused
@@ -173,7 +173,7 @@ fn wrong_options_are_refused_with_the_remedy() {
             "rules[0].overflow: invalid value `drop`: expected `deny` or `allow`",
         ),
     ] {
-        let errors = errors(&with_base(&format!(
+        let errors = collect_config_errors(&prepend_base_yaml(&format!(
             "rules:\n  - {{name: a, windows: [5/minute], {option}}}\n"
         )));
         assert_eq!(errors.len(), 1, "{errors:?}");
@@ -183,7 +183,7 @@ fn wrong_options_are_refused_with_the_remedy() {
 
 #[test]
 fn billing_periods_read_back_and_are_validated_like_other_windows() {
-    let rule = |keys: &str| with_base(&format!("rules: [{{name: a, {keys}}}]\n"));
+    let rule = |keys: &str| prepend_base_yaml(&format!("rules: [{{name: a, {keys}}}]\n"));
     let text = rule(
         "windows: [5/day@asia/tokyo, 50/week], \
          overrides: [{name: b, for: private, windows: 9/month-from-31@Europe/Berlin}]",
@@ -193,7 +193,7 @@ fn billing_periods_read_back_and_are_validated_like_other_windows() {
     assert_eq!(json["rules"][0]["windows"][0], "5/day@Asia/Tokyo");
     let again = Config::from_yaml("w.yaml", &json.to_string()).unwrap();
     assert_eq!(again.limits.rules, config.limits.rules);
-    let objection = config.mode_conflict(SyncMode::Bounded).unwrap();
+    let objection = config.describe_sync_mode_conflict(SyncMode::Bounded).unwrap();
     assert!(objection.contains("too long for bounded mode"), "{objection}");
     for (keys, expected) in [
         (

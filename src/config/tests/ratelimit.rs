@@ -2,21 +2,21 @@
 
 use weir_rules::CountBy;
 
-use super::errors;
+use super::collect_config_errors;
 use crate::Config;
 use crate::model::ratelimit::DescriptorLimit;
 
-fn with_descriptors(text: &str) -> String {
+fn yaml_with_descriptors(text: &str) -> String {
     format!("node_id: a\nratelimit: {{domains: [{{domain: edge, descriptors: [\n{text}]}}]}}\n")
 }
 
-fn config(text: &str) -> Config {
-    Config::from_yaml("w.yaml", &with_descriptors(text)).unwrap_or_else(|errors| panic!("{errors}"))
+fn load_config(text: &str) -> Config {
+    Config::from_yaml("w.yaml", &yaml_with_descriptors(text)).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
 #[test]
 fn each_limit_becomes_a_rule_that_is_named_by_its_place() {
-    let config = config(
+    let config = load_config(
         "{key: a b, windows: [5/minute, 9/hour], mode: local, descriptors: [{key: c, value: /d=e, rate_limit: {unit: WEEK, requests_per_unit: 7}}]},\n\
          {key: a b, value: x, rate_limit: {unlimited: true}, detailed_metric: true},\n{key: none}",
     );
@@ -49,7 +49,7 @@ fn each_limit_becomes_a_rule_that_is_named_by_its_place() {
 
 #[test]
 fn descriptor_options_survive_a_round_trip() {
-    let config = config(
+    let config = load_config(
         "{key: a, value: x*y, share_threshold: true, quota_mode: true, metadata: {any: [1]},\n\
           rate_limit: {unit: week, requests_per_unit: 7, name: own, replaces: [{name: other}]}}",
     );
@@ -80,67 +80,68 @@ fn what_is_wrong_with_the_service_is_reported_with_place_and_remedy() {
              ratelimit.domains[0].domain at w.yaml:2:32; remove one of them",
         ),
         (
-            &with_descriptors("{key: a}, {key: a}"),
+            &yaml_with_descriptors("{key: a}, {key: a}"),
             "w.yaml:3:11: ratelimit.domains[0].descriptors[1]: duplicate descriptor, first defined by \
              ratelimit.domains[0].descriptors[0] at w.yaml:3:1; remove one of them",
         ),
         (
-            &with_descriptors("{key: a, rate_limit: {unit: minutes, requests_per_unit: 1}}"),
+            &yaml_with_descriptors("{key: a, rate_limit: {unit: minutes, requests_per_unit: 1}}"),
             "w.yaml:3:29: ratelimit.domains[0].descriptors[0].rate_limit.unit: unknown unit `minutes`; \
              did you mean `minute`?",
         ),
         (
-            &with_descriptors("{key: a, rate_limit: {unit: day}}"),
+            &yaml_with_descriptors("{key: a, rate_limit: {unit: day}}"),
             "w.yaml:3:22: ratelimit.domains[0].descriptors[0].rate_limit.requests_per_unit: missing; set \
              it to an integer",
         ),
         (
-            &with_descriptors("{key: a, windows: [1/day], rate_limit: {unlimited: true}}"),
+            &yaml_with_descriptors("{key: a, windows: [1/day], rate_limit: {unlimited: true}}"),
             "w.yaml:3:40: ratelimit.domains[0].descriptors[0].rate_limit: `windows` and `rate_limit` are \
              mutually exclusive; remove one of them",
         ),
         (
-            &with_descriptors("{key: a, mode: local}"),
+            &yaml_with_descriptors("{key: a, mode: local}"),
             "w.yaml:3:16: ratelimit.domains[0].descriptors[0].mode: `mode` has no effect because \
              ratelimit.domains[0].descriptors[0] has no limit; add a limit, such as `windows: [5/minute]`",
         ),
         (
-            &with_descriptors("{key: a, windows: [1/day], mode: bounded}"),
+            &yaml_with_descriptors("{key: a, windows: [1/day], mode: bounded}"),
             "w.yaml:3:20: ratelimit.domains[0].descriptors[0].windows[0]: window 1/day is too long for \
              bounded mode: a crashed node's allowance is lost until the window ends; use windows of at most \
              one hour, set `bounded.allow_long_windows: true`, or change the rule's `mode`",
         ),
         (
-            &with_descriptors("{key: '', value: x}"),
+            &yaml_with_descriptors("{key: '', value: x}"),
             "w.yaml:3:7: ratelimit.domains[0].descriptors[0].key: `` is empty, too long or contains \
              control characters; use 1 to 256 bytes without control characters",
         ),
         (
-            &with_descriptors("{key: a, windows: [1/day], share_threshold: true}"),
+            &yaml_with_descriptors("{key: a, windows: [1/day], share_threshold: true}"),
             "w.yaml:3:1: ratelimit.domains[0].descriptors[0].value: `share_threshold` requires a value \
              with `*`; add a wildcard, or remove `share_threshold`",
         ),
         (
-            &with_descriptors("{key: a, rate_limit: {unlimited: true, name: n, replaces: [{name: n}]}}"),
+            &yaml_with_descriptors("{key: a, rate_limit: {unlimited: true, name: n, replaces: [{name: n}]}}"),
             "w.yaml:3:67: ratelimit.domains[0].descriptors[0].rate_limit.replaces[0].name: a limit cannot \
              replace itself; remove this entry",
         ),
     ] {
-        assert_eq!(errors(text), [expected], "{text}");
+        assert_eq!(collect_config_errors(text), [expected], "{text}");
     }
-    let crowded = errors("node_id: a\nupstreams: []\nratelimit: {listen: '127.0.0.1:8001', token: ''}");
+    let crowded =
+        collect_config_errors("node_id: a\nupstreams: []\nratelimit: {listen: '127.0.0.1:8001', token: ''}");
     assert_eq!(crowded.len(), 2, "{crowded:?}");
 }
 
 #[test]
 fn a_node_that_serves_other_proxies_only_needs_no_upstream() {
-    assert!(config("{key: a}").routes.is_empty());
-    assert_eq!(errors("node_id: a").len(), 1);
+    assert!(load_config("{key: a}").routes.is_empty());
+    assert_eq!(collect_config_errors("node_id: a").len(), 1);
 }
 
 #[test]
 fn nodes_agree_on_descriptors_that_count_and_their_order_does_not_matter() {
-    let digest = |text: &str| config(text).digest();
+    let digest = |text: &str| load_config(text).digest();
     let one = digest("{key: a, windows: [5/minute]}, {key: b, windows: [5/minute]}");
     assert_eq!(
         one,

@@ -1,19 +1,20 @@
 //! Tests the error messages for invalid routes.
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::Config;
 use crate::request::path::EscapedSlashes;
 
 /// Returns the errors for a forwarding route with `settings`.
 fn route_errors(settings: &str) -> Vec<String> {
-    errors(&with_base(&format!(
+    collect_config_errors(&prepend_base_yaml(&format!(
         "routes: [{{name: r, upstream: app, {settings}}}]"
     )))
 }
 
 #[test]
 fn encoded_slashes_are_checked_unless_the_file_says_otherwise() {
-    let read = |more: &str| Config::from_yaml("w.yaml", &with_base(more)).map(|config| config.routing);
+    let read =
+        |more: &str| Config::from_yaml("w.yaml", &prepend_base_yaml(more)).map(|config| config.routing);
     for (more, expected) in [
         ("", EscapedSlashes::Check),
         ("routing: {escaped_slashes: check}", EscapedSlashes::Check),
@@ -23,7 +24,7 @@ fn encoded_slashes_are_checked_unless_the_file_says_otherwise() {
         assert_eq!(read(more).unwrap().escaped_slashes, expected, "{more}");
     }
     assert_eq!(
-        errors(&with_base("routing: {escaped_slashes: chek}")),
+        collect_config_errors(&prepend_base_yaml("routing: {escaped_slashes: chek}")),
         [
             "w.yaml:3:28: routing.escaped_slashes: invalid value `chek`: expected `check`, `refuse` or \
              `pass`; did you mean `check`?"
@@ -261,15 +262,15 @@ fn each_wrong_redirect_and_fixed_response_is_reported() {
             "w.yaml:3:49: routes[0].respond.body: a response with status 204 cannot have a body; remove it",
         ),
     ] {
-        let text = with_base(&format!("routes: [{{name: r, {settings}}}]"));
-        assert_eq!(errors(&text), [expected], "{settings}");
+        let text = prepend_base_yaml(&format!("routes: [{{name: r, {settings}}}]"));
+        assert_eq!(collect_config_errors(&text), [expected], "{settings}");
     }
 }
 
 #[test]
 fn two_routes_that_would_take_the_same_requests_are_an_error_and_others_are_not() {
     let routes = |one: &str, other: &str| {
-        with_base(&format!(
+        prepend_base_yaml(&format!(
             "routes: [{{name: r, upstream: app, {one}}}, {{name: s, upstream: app, {other}}}]"
         ))
     };
@@ -290,7 +291,7 @@ fn two_routes_that_would_take_the_same_requests_are_an_error_and_others_are_not(
             "same match as route `r`: `*.b.test` and `/` (GET, PUT, ?\"q\"=(redacted))",
         ),
     ] {
-        let errors = errors(&routes(one, other));
+        let errors = collect_config_errors(&routes(one, other));
         assert_eq!(errors.len(), 1, "{errors:?}");
         assert!(
             errors[0].contains(&format!("routes[1].name: {problem}; ")),
@@ -338,7 +339,7 @@ fn what_routes_cost_is_bounded() {
     ] {
         let errors = Config::from_yaml(
             "w",
-            &with_base(&format!("routes: [{{name: r, upstream: app, {settings}}}]")),
+            &prepend_base_yaml(&format!("routes: [{{name: r, upstream: app, {settings}}}]")),
         );
         let text = errors.err().map_or(String::new(), |errors| errors.to_string());
         assert!(
@@ -351,7 +352,7 @@ fn what_routes_cost_is_bounded() {
             "{{name: rN, upstream: app, hosts: [{}], matches: [{matches}]}}, ",
             many(hosts, "hN.test, ")
         );
-        with_base(&format!(
+        prepend_base_yaml(&format!(
             "routes: [{}]",
             (0..2)
                 .map(|n| route.replace("rN", &format!("r{n}")))
@@ -372,7 +373,7 @@ fn what_routes_cost_is_bounded() {
             format!("- {{name: r{n}, hosts: h{n}, upstream: app, matches: [{matches}]}}\n")
         };
         let routes: String = (0..count.div_ceil(64)).map(route).collect();
-        let result = Config::from_yaml("w", &with_base(&format!("routes:\n{routes}")));
+        let result = Config::from_yaml("w", &prepend_base_yaml(&format!("routes:\n{routes}")));
         result.err().map(|errors| errors.to_string()).unwrap_or_default()
     };
     assert_eq!(patterns(2049, "/N/a{400}"), "");
@@ -417,7 +418,11 @@ fn each_wrong_part_of_a_shared_route_is_reported_with_its_remedy() {
         ),
     ] {
         let routes = format!("routes: [{{name: r, upstreams: [{parts}]}}]");
-        assert_eq!(errors(&with_base(&routes)), [expected], "{parts}");
+        assert_eq!(
+            collect_config_errors(&prepend_base_yaml(&routes)),
+            [expected],
+            "{parts}"
+        );
     }
     for (settings, expected) in [
         (
@@ -433,7 +438,7 @@ fn each_wrong_part_of_a_shared_route_is_reported_with_its_remedy() {
         assert_eq!(route_errors(settings), [expected], "{settings}");
     }
     assert_eq!(
-        errors(&with_base(
+        collect_config_errors(&prepend_base_yaml(
             "routes: [{name: r, redirect: {path: /a}, total_timeout: 1s}]"
         )),
         [
@@ -452,7 +457,7 @@ fn a_shared_route_reads_back_from_json_and_one_upstream_alone_shares_with_nobody
          - {{name: b, path: /b, upstreams: [{{name: app, weight: 9, request_headers: {{remove: x-a}}}}]}}\n\
          - {{name: c, path: /c, upstreams: []}}\n- {{name: d, upstreams: app}}\n"
     );
-    let config = Config::from_yaml("w.yaml", &with_base(&routes)).unwrap();
+    let config = Config::from_yaml("w.yaml", &prepend_base_yaml(&routes)).unwrap();
     let upstreams = config
         .routes
         .iter()
@@ -469,13 +474,13 @@ fn a_shared_route_reads_back_from_json_and_one_upstream_alone_shares_with_nobody
 #[test]
 fn names_may_be_as_long_as_those_of_objects_and_their_namespaces_together() {
     let route = |length: usize| {
-        with_base(&format!(
+        prepend_base_yaml(&format!(
             "routes: [{{name: {}, upstream: app}}]",
             "r".repeat(length)
         ))
     };
     assert!(Config::from_yaml("w.yaml", &route(512)).is_ok());
-    let said = errors(&route(513)).concat();
+    let said = collect_config_errors(&route(513)).concat();
     assert!(
         said.ends_with("use 1 to 512 letters, digits, `-`, `_` or `.`"),
         "{said}"

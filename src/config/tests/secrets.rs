@@ -3,7 +3,7 @@
 use std::io;
 use std::os::unix::ffi::OsStringExt as _;
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::diagnostics::error::{ConfigErrors, Origin};
 use crate::document::Item;
 use crate::load::layer::Layer;
@@ -16,8 +16,8 @@ pub(crate) fn load_with_secret(text: &str, secret: Option<&[u8]>) -> Result<(Con
     let mut layer = Layer::from_yaml("w.yaml", text)?;
     let secret = || secret.map(<[u8]>::to_vec);
     let sources = SecretSources {
-        variable: &|name| secret().filter(|_| name == "S").map(std::ffi::OsString::from_vec),
-        file: &|path, _| {
+        env_lookup: &|name| secret().filter(|_| name == "S").map(std::ffi::OsString::from_vec),
+        file_reader: &|path, _| {
             secret()
                 .filter(|_| path == "s")
                 .ok_or(io::ErrorKind::NotFound.into())
@@ -28,8 +28,8 @@ pub(crate) fn load_with_secret(text: &str, secret: Option<&[u8]>) -> Result<(Con
 }
 
 /// Returns the value of a request header written as `value`, and the number of warnings.
-fn header(value: &str) -> (String, usize) {
-    let text = with_base(&format!(
+fn resolve_header_counting_warnings(value: &str) -> (String, usize) {
+    let text = prepend_base_yaml(&format!(
         "all_routes: {{request_headers: {{set: {{x-a: '{value}'}}}}}}"
     ));
     let (config, layer) = load_with_secret(&text, Some(b"\xef\xbb\xbfhush${S}\r\n")).unwrap();
@@ -45,7 +45,10 @@ fn references_are_expanded_once_and_can_be_escaped() {
         ("a${env:S}b", "ahush${S}b"),
         ("$${S} $${file:s}", "${S} ${file:s}"),
     ] {
-        assert_eq!(header(written), (expected.to_owned(), 0));
+        assert_eq!(
+            resolve_header_counting_warnings(written),
+            (expected.to_owned(), 0)
+        );
     }
 }
 
@@ -62,16 +65,19 @@ fn other_dollar_signs_stay_literal() {
         "$ecret",
         "x$AB",
     ] {
-        assert_eq!(header(literal), (literal.to_owned(), 0));
+        assert_eq!(resolve_header_counting_warnings(literal), (literal.to_owned(), 0));
     }
     for suspicious in ["k3${S}9x", "Hello ${name}", "Bearer $TOKEN", "${S:-default}"] {
-        assert_eq!(header(suspicious), (suspicious.to_owned(), 1));
+        assert_eq!(
+            resolve_header_counting_warnings(suspicious),
+            (suspicious.to_owned(), 1)
+        );
     }
 }
 
 #[test]
 fn responses_and_capture_groups_never_read_secrets() {
-    let text = with_base(
+    let text = prepend_base_yaml(
         "routes:\n- {name: a, path: /a, respond: {body: 'echo ${S} ${file:s}'}, response_headers: {set: {x-a: '${S}'}}}\n\
          - {name: b, upstream: app, rewrite: {regex: '/(?<S>.*)', replacement: '/b/${S}'}}",
     );
@@ -88,8 +94,8 @@ fn responses_and_capture_groups_never_read_secrets() {
 fn only_the_named_files_can_refer_to_secrets() {
     let value = serde_json::json!({"all_routes": {"request_headers": {"set": {"x-a": "${S} ${file:s}"}}}});
     let sources = SecretSources {
-        variable: &|name| panic!("read {name}"),
-        file: &|path, _| panic!("read {}", path.display()),
+        env_lookup: &|name| panic!("read {name}"),
+        file_reader: &|path, _| panic!("read {}", path.display()),
     };
     let object = Item::of_json(&Origin::Object("w.yaml".into()), &value).into_layer();
     for mut layer in [object, Layer::from_yaml("kong.yml", &value.to_string()).unwrap()] {
@@ -119,7 +125,7 @@ fn a_placeholder_is_never_a_credential() {
             "cluster: {identity_secret: 'X'}",
             "consumers: [{name: a, tokens: [{issuer: a, secret: 'X'}]}]",
         ] {
-            let found = errors(&with_base(&setting.replace('X', placeholder)));
+            let found = collect_config_errors(&prepend_base_yaml(&setting.replace('X', placeholder)));
             assert!(
                 matches!(&found[..], [one] if one.contains("unexpanded placeholder")),
                 "{found:?}"
@@ -137,7 +143,8 @@ fn a_credential_that_resembles_a_variable_causes_a_warning_without_its_value() {
         "rules: [{name: a, windows: 5/minute, exempt: 'header:x-key=X'}]",
     ];
     let warnings = |setting: &str, secret: &str| {
-        let (config, layer) = load_with_secret(&with_base(&setting.replace('X', secret)), None).unwrap();
+        let (config, layer) =
+            load_with_secret(&prepend_base_yaml(&setting.replace('X', secret)), None).unwrap();
         config
             .warnings(&layer)
             .iter()
@@ -170,7 +177,7 @@ fn a_credential_that_resembles_a_variable_causes_a_warning_without_its_value() {
 #[test]
 fn an_unset_variable_in_a_forwarded_value_is_literal_unless_the_value_is_a_credential() {
     for literal in ["${NAME}", "Hello ${NAME} ${S}"] {
-        assert_eq!(header(literal), (literal.to_owned(), 1));
+        assert_eq!(resolve_header_counting_warnings(literal), (literal.to_owned(), 1));
     }
     for setting in [
         "request_headers: {set: {Authorization: 'Bearer ${NAME}'}}",
@@ -178,7 +185,7 @@ fn an_unset_variable_in_a_forwarded_value_is_literal_unless_the_value_is_a_crede
         "request_headers: {set: {x-a: '${env:NAME}'}}",
         "headers: {x-a: '${NAME}'}",
     ] {
-        let text = with_base(&format!("routes: [{{name: r, upstream: app, {setting}}}]"));
+        let text = prepend_base_yaml(&format!("routes: [{{name: r, upstream: app, {setting}}}]"));
         let errors = load_with_secret(&text, None).unwrap_err().to_string();
         assert!(errors.contains("`NAME` is not set"), "{errors}");
     }
@@ -186,7 +193,8 @@ fn an_unset_variable_in_a_forwarded_value_is_literal_unless_the_value_is_a_crede
 
 #[test]
 fn an_unset_variable_is_reported_once_with_the_other_errors() {
-    let text = with_base("admin: {listen: '0.0.0.0:1', token: '${ADMIN_TOKEN}'}\nsync: {tick: '${S}'}");
+    let text =
+        prepend_base_yaml("admin: {listen: '0.0.0.0:1', token: '${ADMIN_TOKEN}'}\nsync: {tick: '${S}'}");
     let errors = load_with_secret(&text, Some(b"1s")).unwrap_err().to_string();
     let starts = [
         "w.yaml:3:37: admin.token: environment variable `ADMIN_TOKEN` is not set",
@@ -205,7 +213,7 @@ fn an_unset_variable_is_reported_once_with_the_other_errors() {
 
 #[test]
 fn an_htpasswd_file_provides_one_user_per_line() {
-    let text = with_base("all_routes: {basic_auth: {users: ['c:{PLAIN}3', '${file:s}']}}");
+    let text = prepend_base_yaml("all_routes: {basic_auth: {users: ['c:{PLAIN}3', '${file:s}']}}");
     let (config, _) = load_with_secret(&text, Some(b"# staff\r\na:{PLAIN}1\r\n\r\nb:{PLAIN}2\r\n")).unwrap();
     let users = config.routes[0].terms.basic_auth.as_ref().unwrap();
     assert!([b"a", b"b", b"c"].iter().all(|name| users.user(*name).is_ok()));
@@ -222,7 +230,8 @@ fn the_size_of_secrets_is_bounded() {
         )
     };
     let comment = |bytes: usize| format!("a:{{PLAIN}}1\n{}", "#".repeat(bytes - 11));
-    let load = |count, bytes| load_with_secret(&with_base(&users(count)), Some(comment(bytes).as_bytes()));
+    let load =
+        |count, bytes| load_with_secret(&prepend_base_yaml(&users(count)), Some(comment(bytes).as_bytes()));
     load(1, 2 << 20).unwrap();
     assert!(
         load(1, (2 << 20) + 1)

@@ -1,6 +1,6 @@
 //! Remedies for common mistakes, and the notations that other products use.
 
-use super::{errors, with_base};
+use super::{collect_config_errors, prepend_base_yaml};
 use crate::load::layer::Layer;
 use crate::model::config::Config;
 
@@ -37,7 +37,7 @@ fn syntax_errors_show_the_line_and_a_remedy() {
             "single quotes",
         ),
     ] {
-        let error = errors(text).concat();
+        let error = collect_config_errors(text).concat();
         assert!(error.contains(line) && error.contains(remedy), "{text}: {error}");
     }
 }
@@ -63,7 +63,7 @@ fn no_syntax_error_shows_a_secret() {
 
 #[test]
 fn the_vocabulary_of_other_gateways_gets_a_suggestion() {
-    let rule = |keys: &str| with_base(&format!("rules: [{{name: a, windows: 5/minute, {keys}}}]"));
+    let rule = |keys: &str| prepend_base_yaml(&format!("rules: [{{name: a, windows: 5/minute, {keys}}}]"));
     for (text, expected) in [
         (rule("limit: 5"), "did you mean `windows`?"),
         (rule("dry_run: true"), "did you mean `shadow`?"),
@@ -73,12 +73,18 @@ fn the_vocabulary_of_other_gateways_gets_a_suggestion() {
         (rule("algorithm: token_bucket"), "with `rate`"),
         ("_format_version: '3.0'\nservices: []".to_owned(), "--kong"),
         ("apiVersion: v1\nkind: Service".to_owned(), "--manifests"),
-        (with_base("log: {filter: verbose}"), "unknown log level"),
-        (with_base("proxy: {body_bytes_max: 10m}"), "the unit is ambiguous"),
-        (with_base("proxy: {body_bytes_max: 1.5}"), "invalid size"),
-        (with_base("proxy: {header_bytes_max: 1GB}"), "out of range"),
+        (prepend_base_yaml("log: {filter: verbose}"), "unknown log level"),
+        (
+            prepend_base_yaml("proxy: {body_bytes_max: 10m}"),
+            "the unit is ambiguous",
+        ),
+        (prepend_base_yaml("proxy: {body_bytes_max: 1.5}"), "invalid size"),
+        (
+            prepend_base_yaml("proxy: {header_bytes_max: 1GB}"),
+            "out of range",
+        ),
     ] {
-        let found = errors(&text);
+        let found = collect_config_errors(&text);
         assert!(
             matches!(&found[..], [one] if one.contains(expected)),
             "{text}: {found:?}"
@@ -88,7 +94,7 @@ fn the_vocabulary_of_other_gateways_gets_a_suggestion() {
 
 #[test]
 fn sizes_ports_and_log_levels_take_their_usual_forms() {
-    let read = |text: &str| Config::from_yaml("w.yaml", &with_base(text)).unwrap();
+    let read = |text: &str| Config::from_yaml("w.yaml", &prepend_base_yaml(text)).unwrap();
     for (size, bytes) in [
         ("10MB", 10_000_000),
         ("512Mi", 512 << 20),
@@ -104,7 +110,10 @@ fn sizes_ports_and_log_levels_take_their_usual_forms() {
         read("listen: :8000").listen[0].address.to_string(),
         "0.0.0.0:8000"
     );
-    assert!(errors(&with_base("admin: {listen: ':8001'}"))[0].contains("without an admin token"));
+    assert!(
+        collect_config_errors(&prepend_base_yaml("admin: {listen: ':8001'}"))[0]
+            .contains("without an admin token")
+    );
     assert_eq!(
         read("log: {filter: 'WARNING,weir=warning'}").log.filter,
         "warn,weir=warn"

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 
-use super::{UPSTREAMS_YAML, errors};
+use super::{UPSTREAMS_YAML, collect_config_errors};
 use crate::Config;
 use crate::load::layer::Layer;
 use crate::model::surroundings::HostInfo;
@@ -12,7 +12,7 @@ use crate::model::upstreams::load_balancing::{Balance, HashBy};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
 
 /// Returns a configuration whose only upstream has the extra keys `more`.
-fn upstream(more: &str) -> String {
+fn yaml_with_upstream_keys(more: &str) -> String {
     format!("node_id: a\nupstreams: [{{name: u, targets: 'http://h', {more}}}]\n")
 }
 
@@ -156,12 +156,16 @@ fn each_wrong_setting_of_an_upstream_is_reported_with_its_remedy() {
              remove `slow_start` or change `balance`",
         ),
     ] {
-        assert_eq!(errors(&upstream(more)), [expected], "{more}");
+        assert_eq!(
+            collect_config_errors(&yaml_with_upstream_keys(more)),
+            [expected],
+            "{more}"
+        );
     }
     let targets =
         "node_id: a\nupstreams: [{name: u, targets: [{weight: 2}, {url: 'http://h', weight: 101}]}]\n";
     assert_eq!(
-        errors(targets),
+        collect_config_errors(targets),
         [
             "w.yaml:2:33: upstreams[0].targets[0].url: missing; set the server URL, such as \
              `http://127.0.0.1:9000`",
@@ -169,12 +173,12 @@ fn each_wrong_setting_of_an_upstream_is_reported_with_its_remedy() {
         ]
     );
     assert_eq!(
-        errors(&format!("{}dns: {{ttl_min: 10m}}\n", upstream(""))),
+        collect_config_errors(&format!("{}dns: {{ttl_min: 10m}}\n", yaml_with_upstream_keys(""))),
         ["w.yaml:1:1: dns: `ttl_min` is greater than `ttl_max`; lower `ttl_min` or raise `ttl_max`"]
     );
     let half = "node_id: a\nupstreams: [{name: u, targets: 'https://h', tls: {certificate: c}}]\n";
     assert_eq!(
-        errors(half),
+        collect_config_errors(half),
         ["w.yaml:2:64: upstreams[0].tls.certificate: requires `key`; set both `certificate` and `key`"]
     );
 }
@@ -183,7 +187,7 @@ fn each_wrong_setting_of_an_upstream_is_reported_with_its_remedy() {
 fn service_targets_are_allowed_only_in_kubernetes_resources() {
     let text = |target: &str| format!("node_id: a\nupstreams: [{{name: u, targets: '{target}'}}]\n");
     assert_eq!(
-        errors(&text("service:shop/cart:80")),
+        collect_config_errors(&text("service:shop/cart:80")),
         [
             "w.yaml:2:32: upstreams[0].targets: target `service:shop/cart:80` is only allowed in \
              Kubernetes resources; use http://HOST:PORT with the DNS name of the Service"

@@ -1,11 +1,11 @@
 //! Warnings about valid but ineffective settings.
 
-use super::{examples, *};
+use super::{read_example_files, *};
 use crate::load::layer::Layer;
 use crate::model::config::Config;
 use crate::model::surroundings::HostInfo;
 
-fn warnings(text: &str) -> Vec<String> {
+fn collect_warnings(text: &str) -> Vec<String> {
     let layer = Layer::from_yaml("w.yaml", text).unwrap();
     let surroundings = HostInfo {
         host_name: Some("a".to_owned()),
@@ -15,15 +15,15 @@ fn warnings(text: &str) -> Vec<String> {
     config.warnings(&layer).iter().map(ToString::to_string).collect()
 }
 
-fn route(keys: &str) -> String {
+fn route_yaml(keys: &str) -> String {
     format!("routes: [{{name: r, upstream: app, {keys}}}]\n")
 }
 
-fn rule(keys: &str) -> String {
+fn two_rules_yaml(keys: &str) -> String {
     format!("rules: [{{name: a, windows: 5/minute}}, {{name: b, windows: 5/minute, {keys}}}]\n")
 }
 
-fn issuer(name: &str) -> String {
+fn consumer_yaml_with_issuer(name: &str) -> String {
     format!("consumers: [{{name: c, tokens: [{{issuer: '{name}', secret: s}}]}}]\n")
 }
 
@@ -32,53 +32,53 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
     let upgrade = "routes: [{name: r, scheme: http, redirect: {scheme: https}}]";
     for (text, expected) in [
         (
-            route("path_prefix: /api/*"),
+            route_yaml("path_prefix: /api/*"),
             "w.yaml:3:10: routes[0]: path `/api/*` is compared literally",
         ),
         (
-            route("session_cookie: {name: s}"),
+            route_yaml("session_cookie: {name: s}"),
             "set its `balance` to `hash:cookie:s`",
         ),
         (
-            route("tls_passthrough: true") + "rules: [{name: a, windows: 5/minute}]",
+            route_yaml("tls_passthrough: true") + "rules: [{name: a, windows: 5/minute}]",
             "rule `a` does not apply to TLS passthrough",
         ),
         (
-            route(
+            route_yaml(
                 "tls_passthrough: true}, {name: s, upstream: app, path: /a, ip_restriction: {allow: 10.0.0.1}",
             ),
             "bypass the access rules of route `s`",
         ),
         (
-            route("path: /a") + "rules: [{name: a, rate: 5/day@Asia/Tokyo}]",
+            route_yaml("path: /a") + "rules: [{name: a, rate: 5/day@Asia/Tokyo}]",
             "rules[0].rate: the bucket of `a` refills continuously",
         ),
-        (route("path: /users/:id"), "path parameters are not supported"),
+        (route_yaml("path: /users/:id"), "path parameters are not supported"),
         (
-            route("path: '/users/%7Bid%7D'"),
+            route_yaml("path: '/users/%7Bid%7D'"),
             "path parameters are not supported",
         ),
         (
-            route("path_starts_with: /v1/.+"),
+            route_yaml("path_starts_with: /v1/.+"),
             "regular expressions are not supported",
         ),
-        (route("path_regex: /api/*"), "only repeats the slash"),
+        (route_yaml("path_regex: /api/*"), "only repeats the slash"),
         (
-            route("headers: {authorization: 'Bearer *'}"),
+            route_yaml("headers: {authorization: 'Bearer *'}"),
             "on `authorization` is not a wildcard",
         ),
-        (route("scheme: https"), "route `r` requires HTTPS"),
+        (route_yaml("scheme: https"), "route `r` requires HTTPS"),
         (upgrade.to_owned(), "route `r` requires HTTPS"),
         (
-            route("body_bytes_max: 9999") + "proxy: {body_bytes_max: 5000}",
+            route_yaml("body_bytes_max: 9999") + "proxy: {body_bytes_max: 5000}",
             "has no effect above",
         ),
         (
-            rule("for: 'path:/login/*'"),
+            two_rules_yaml("for: 'path:/login/*'"),
             "rules[1].for: `path:/login/*` matches one exact path",
         ),
         (
-            rule("overrides: [{name: o, for: 'path:/a/*', windows: 9/minute}]"),
+            two_rules_yaml("overrides: [{name: o, for: 'path:/a/*', windows: 9/minute}]"),
             "rules[1].overrides: `path:/a/*`",
         ),
         (
@@ -86,81 +86,81 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
             "limits.deny: `path:/admin/*`",
         ),
         (
-            route("path_prefix: /api, strip_prefix: true") + &rule("for: 'path:/login'"),
+            route_yaml("path_prefix: /api, strip_prefix: true") + &two_rules_yaml("for: 'path:/login'"),
             "no route in scope matches",
         ),
         (
-            rule("by: consumer"),
+            two_rules_yaml("by: consumer"),
             "rules[1].by: requests are counted by IP address",
         ),
         (
-            route("auth: on") + &rule("by: 'claim:sub'"),
+            route_yaml("auth: on") + &two_rules_yaml("by: 'claim:sub'"),
             "`claim:sub` is always missing",
         ),
         (
-            rule("by: 'header:X-Forwarded-For'"),
+            two_rules_yaml("by: 'header:X-Forwarded-For'"),
             "clients can evade this limit",
         ),
-        (rule("by: 'header:X-Request-Id'"), "identifies one request"),
+        (two_rules_yaml("by: 'header:X-Request-Id'"), "identifies one request"),
         (
-            route("correlation_id: {header: x-trace}") + &rule("by: 'header:x-trace'"),
+            route_yaml("correlation_id: {header: x-trace}") + &two_rules_yaml("by: 'header:x-trace'"),
             "identifies one request",
         ),
-        (rule("exempt: 'header:via=1.1 weir'"), "clients can evade"),
-        (issuer("a"), "all routes are public"),
-        (issuer("a") + &route("auth: on"), "no route accepts JWTs"),
-        (route("auth: {from: jwt}"), "every JWT is rejected"),
+        (two_rules_yaml("exempt: 'header:via=1.1 weir'"), "clients can evade"),
+        (consumer_yaml_with_issuer("a"), "all routes are public"),
+        (consumer_yaml_with_issuer("a") + &route_yaml("auth: on"), "no route accepts JWTs"),
+        (route_yaml("auth: {from: jwt}"), "every JWT is rejected"),
         (
-            route("auth: {tokens: {claims: {scope: admin}}}"),
+            route_yaml("auth: {tokens: {claims: {scope: admin}}}"),
             "`auth.tokens` has no effect",
         ),
         (
-            issuer("https://cloud.google.com/iap") + &route("auth: {from: jwt}"),
+            consumer_yaml_with_issuer("https://cloud.google.com/iap") + &route_yaml("auth: {from: jwt}"),
             "all of its customers",
         ),
         (
-            route("request_headers: {set: {x-plan: free}}") + &rule("exempt: 'header:x-plan=pro'"),
+            route_yaml("request_headers: {set: {x-plan: free}}") + &two_rules_yaml("exempt: 'header:x-plan=pro'"),
             "rules[1].exempt: clients choose the `x-plan`",
         ),
         (
-            issuer("a")
-                + &route("auth: {from: jwt}, request_headers: {default: {x-plan: $(claims.plan)}}")
-                + &rule("by: 'header:x-plan'"),
+            consumer_yaml_with_issuer("a")
+                + &route_yaml("auth: {from: jwt}, request_headers: {default: {x-plan: $(claims.plan)}}")
+                + &two_rules_yaml("by: 'header:x-plan'"),
             "clients choose the `x-plan`",
         ),
         (
-            route("request_query: {set: {plan: free}}") + &rule("by: 'query:plan'"),
+            route_yaml("request_query: {set: {plan: free}}") + &two_rules_yaml("by: 'query:plan'"),
             "before `request_query` sets it",
         ),
         (
             "limits: {deny: 192.0.2.1}\nratelimit: {listen: '127.0.0.1:8081', domains: [{domain: d, descriptors: [{key: k, windows: 1/day}]}]}".to_owned(),
             "limits.deny: does not apply to the descriptors",
         ),
-        (rule("by: 'header:x-consumer-id'"), "set `auth` on the routes"),
-        (rule("for: 'header:x-forwarded-proto=http'"), "clients can evade"),
+        (two_rules_yaml("by: 'header:x-consumer-id'"), "set `auth` on the routes"),
+        (two_rules_yaml("for: 'header:x-forwarded-proto=http'"), "clients can evade"),
         (
             "limits: {deny: 'header:x-real-ip=192.0.2.1'}".to_owned(),
             "limits.deny: clients can evade",
         ),
         (
-            route("auth: on, headers: {x-consumer-groups: admin}"),
+            route_yaml("auth: on, headers: {x-consumer-groups: admin}"),
             "which any client can send",
         ),
         (
-            route("path_prefix: /admin, auth: on}, {name: s, upstream: app, priority: 1"),
+            route_yaml("path_prefix: /admin, auth: on}, {name: s, upstream: app, priority: 1"),
             "the access rules of route `r` are bypassed",
         ),
         (
-            route("ip_restriction: {allow: 10.0.0.0/8, deny: 0.0.0.0/0}"),
+            route_yaml("ip_restriction: {allow: 10.0.0.0/8, deny: 0.0.0.0/0}"),
             "`deny` covers it",
         ),
         (
-            "routes: [{name: r, respond: {status: 200}}]\n".to_owned() + &rule("upstream: app"),
+            "routes: [{name: r, respond: {status: 200}}]\n".to_owned() + &two_rules_yaml("upstream: app"),
             "no route forwards to this upstream",
         ),
         (
             format!("consumers: [{{name: c, basic: {{u: 'sha256:{:064}'}}}}]\n", 0)
-                + &route("auth: {from: bearer}"),
+                + &route_yaml("auth: {from: bearer}"),
             "add `basic` to `auth.from`",
         ),
         (
@@ -190,21 +190,21 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
             "`kubernetes.enabled`",
         ),
         (
-            rule("mode: gossip, when_without_share: local"),
+            two_rules_yaml("mode: gossip, when_without_share: local"),
             "is not `bounded`",
         ),
         (
-            route("tls_passthrough: true, cors: {max_age: 1m}"),
+            route_yaml("tls_passthrough: true, cors: {max_age: 1m}"),
             "routes[0].cors: has no effect",
         ),
         (
-            route("auth: {from: bearer, each_kind: true}"),
+            route_yaml("auth: {from: bearer, each_kind: true}"),
             "only one credential type",
         ),
-        (route("hosts: []"), "matches all hosts"),
+        (route_yaml("hosts: []"), "matches all hosts"),
         ("rules:".to_owned(), "rules: has no value"),
     ] {
-        let found = warnings(&format!("{BASE_YAML}{text}"));
+        let found = collect_warnings(&format!("{BASE_YAML}{text}"));
         assert!(
             matches!(&found[..], [one] if one.contains(expected)),
             "{text}: {found:#?}"
@@ -215,26 +215,27 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
 #[test]
 fn effective_settings_and_the_examples_get_no_warning() {
     let own = [
-        route("path: '/v1/items:batchGet'"),
-        route("path: /odata/$metadata"),
-        route("path_regex: '/api/[^/]+/*'"),
-        route("scheme: https") + "proxy: {trusted_proxies: 10.0.0.0/8}",
-        route("scheme: https")
+        route_yaml("path: '/v1/items:batchGet'"),
+        route_yaml("path: /odata/$metadata"),
+        route_yaml("path_regex: '/api/[^/]+/*'"),
+        route_yaml("scheme: https") + "proxy: {trusted_proxies: 10.0.0.0/8}",
+        route_yaml("scheme: https")
             + "listen: [{address: '127.0.0.1:1', tls: {certificates: [{cert: a, key: b}]}}]",
-        route("path_prefix: /api") + &rule("for: 'path:/api/login'"),
-        issuer("a")
-            + &route("auth: {from: jwt}, request_headers: {set: {x-plan: $(claims.plan)}}")
-            + &rule("by: 'header:x-consumer-groups', for: 'header:x-plan=pro'"),
-        route("request_headers: {set: {authorization: Bearer a}}") + &rule("by: 'header:authorization'"),
-        route("path_prefix: /admin, auth: on}, {name: s, upstream: app, path_prefix: /ad, priority: 1"),
+        route_yaml("path_prefix: /api") + &two_rules_yaml("for: 'path:/api/login'"),
+        consumer_yaml_with_issuer("a")
+            + &route_yaml("auth: {from: jwt}, request_headers: {set: {x-plan: $(claims.plan)}}")
+            + &two_rules_yaml("by: 'header:x-consumer-groups', for: 'header:x-plan=pro'"),
+        route_yaml("request_headers: {set: {authorization: Bearer a}}")
+            + &two_rules_yaml("by: 'header:authorization'"),
+        route_yaml("path_prefix: /admin, auth: on}, {name: s, upstream: app, path_prefix: /ad, priority: 1"),
         "cluster: {seeds: ['127.0.0.2:1', 'localhost:1', '[::1]:1']}".to_owned(),
         "tracing: {sample: 0.01}\nkubernetes: {enabled: false, take_over: []}".to_owned(),
     ];
     let own = own.map(|text| (text.clone(), format!("{BASE_YAML}{text}")));
     let found = own
         .into_iter()
-        .chain(examples())
-        .map(|(name, text)| (name, warnings(&text)));
+        .chain(read_example_files())
+        .map(|(name, text)| (name, collect_warnings(&text)));
     let found: Vec<_> = found.filter(|(_, warnings)| !warnings.is_empty()).collect();
     assert!(found.is_empty(), "{found:#?}");
 }
@@ -246,7 +247,7 @@ fn passthrough_that_would_bypass_its_own_route_is_an_error() {
         ("external_auth: {upstream: app}", "would bypass"),
         ("path_prefix: /api", "only be matched by host"),
     ] {
-        let route = route(&format!("tls_passthrough: true, {keys}"));
+        let route = route_yaml(&format!("tls_passthrough: true, {keys}"));
         let text = format!("node_id: a\nupstreams: [{{name: app, targets: 'http://a'}}]\n{route}");
         let errors = Config::from_yaml("w.yaml", &text).unwrap_err().to_string();
         assert!(errors.contains(expected), "{errors}");

@@ -8,9 +8,9 @@ use serde_json::Value;
 use weir_rules::Period;
 
 /// Prints `(redacted)` in place of a secret in debug output, or `None` if the secret is not set.
-pub(crate) struct Redacted(pub(crate) bool);
+pub(crate) struct RedactedSecret(pub(crate) bool);
 
-impl fmt::Debug for Redacted {
+impl fmt::Debug for RedactedSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.0 { "(redacted)" } else { "None" })
     }
@@ -29,7 +29,7 @@ pub(crate) fn without_nulls(value: Value) -> Value {
 }
 
 /// Formats `period` in the syntax of the configuration file.
-pub(crate) fn period_text(period: Period) -> String {
+pub(crate) fn format_period(period: Period) -> String {
     match period {
         Period::Second => "second".to_owned(),
         Period::Minute => "minute".to_owned(),
@@ -48,11 +48,11 @@ pub(crate) fn text(duration: Duration) -> String {
 }
 
 /// Formats `duration` as a JSON string, or returns `word` if it is `None`.
-pub(crate) fn duration_or(duration: Option<Duration>, word: &str) -> Value {
+pub(crate) fn duration_json_or(duration: Option<Duration>, word: &str) -> Value {
     duration.map_or_else(|| word.to_owned(), text).into()
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
+pub(crate) fn encode_hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
         write!(text, "{byte:02x}").expect("a String takes every text");
         text

@@ -30,17 +30,17 @@ pub(crate) fn invalid<T>(kind: &str, text: &str, remedy: impl Into<String>) -> R
 
 /// Returns `text` for quoting in a message: truncated to 80 characters, with unprintable ones replaced.
 pub fn sanitize_for_message(text: &str) -> String {
-    const CHARS_MAX: usize = 80;
+    const QUOTED_VALUE_CHARS_MAX: usize = 80;
     // Fast path: this runs for every key of every route.
-    if text.len() <= CHARS_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+    if text.len() <= QUOTED_VALUE_CHARS_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
         return text.to_owned();
     }
     let mut short: String = text
         .chars()
-        .take(CHARS_MAX)
+        .take(QUOTED_VALUE_CHARS_MAX)
         .map(|c| if is_safe_char(c) { c } else { '\u{fffd}' })
         .collect();
-    if text.chars().nth(CHARS_MAX).is_some() {
+    if text.chars().nth(QUOTED_VALUE_CHARS_MAX).is_some() {
         short.push('…');
     }
     short
@@ -63,7 +63,7 @@ pub(crate) fn duration(range: RangeInclusive<Duration>) -> impl Fn(&str) -> Resu
 }
 
 /// Reads a whole number within `range`; `_` may group its digits.
-pub(crate) fn integer<T>(range: RangeInclusive<T>) -> impl Fn(&str) -> Result<T, BadValue>
+pub(crate) fn integer_parser<T>(range: RangeInclusive<T>) -> impl Fn(&str) -> Result<T, BadValue>
 where
     T: TryFrom<u64> + PartialOrd + Display,
 {
@@ -82,7 +82,7 @@ where
 }
 
 /// Reads a number of bytes within `range`, with an optional decimal (`MB`) or binary (`Mi`, `MiB`) unit.
-pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, BadValue> {
+pub(crate) fn byte_size_parser(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, BadValue> {
     move |text| {
         let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
         let unit = text[number.len()..].to_ascii_lowercase();
@@ -95,19 +95,19 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, B
             (Some(power), "i" | "ib") => 1 << (10 * (power + 1)),
             // nginx reads `10m` as 10 MiB; Kubernetes reads `10M` as 10 MB and `10m` as 0.01.
             (Some(_), "") => return invalid_size("the unit is ambiguous: use one such as `MB` or `MiB`"),
-            _ => return invalid_size(SIZE_REMEDY),
+            _ => return invalid_size(INVALID_SIZE_REMEDY),
         };
         let number = number.trim_end().replace('_', "");
         let (whole, decimals) = number.split_once('.').unwrap_or((&number, ""));
         let digits = [whole, decimals].concat();
         if whole.is_empty() || decimals.len() > 12 || !digits.bytes().all(|b| b.is_ascii_digit()) {
-            return invalid_size(SIZE_REMEDY);
+            return invalid_size(INVALID_SIZE_REMEDY);
         }
         let divisor = decimals.bytes().fold(1, |divisor, _| divisor * 10);
         let unscaled = digits.parse::<u128>().ok();
         let scaled = unscaled.and_then(|digits| digits.checked_mul(factor));
         if factor == 1 && scaled.is_some_and(|scaled| scaled % divisor != 0) {
-            return invalid_size(SIZE_REMEDY);
+            return invalid_size(INVALID_SIZE_REMEDY);
         }
         match scaled.and_then(|scaled| u64::try_from(scaled / divisor).ok()) {
             Some(bytes) if range.contains(&bytes) => Ok(bytes),
@@ -116,10 +116,10 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, B
     }
 }
 
-const SIZE_REMEDY: &str = "use a number of bytes, or a size such as `10MB` or `512Mi`";
+const INVALID_SIZE_REMEDY: &str = "use a number of bytes, or a size such as `10MB` or `512Mi`";
 
 /// Returns a parser that converts a fraction such as `0.2` to thousandths, within the range `permille`.
-pub(crate) fn fraction(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, BadValue> {
+pub(crate) fn permille_parser(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, BadValue> {
     move |text| {
         let Ok(value) = text.parse::<f64>() else {
             return invalid("number", text, "");
@@ -143,7 +143,7 @@ pub(crate) fn fraction(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result
 }
 
 /// Reads `true` or `false`, in each spelling that YAML has (1.2, core schema, §10.3.2).
-pub(crate) fn boolean(text: &str) -> Result<bool, BadValue> {
+pub(crate) fn parse_boolean(text: &str) -> Result<bool, BadValue> {
     match text {
         "true" | "True" | "TRUE" | "1" => Ok(true),
         "false" | "False" | "FALSE" | "0" => Ok(false),
@@ -165,7 +165,7 @@ pub(crate) fn bool_to_on_off(text: &str) -> &str {
 }
 
 /// Reads `ADDRESS:PORT`, or `:PORT` for all IPv4 addresses. Port 0 lets the system choose.
-pub(crate) fn socket_addr(text: &str) -> Result<SocketAddr, BadValue> {
+pub(crate) fn parse_socket_addr(text: &str) -> Result<SocketAddr, BadValue> {
     if let Some(address) = text
         .strip_prefix(':')
         .and_then(|port| format!("0.0.0.0:{port}").parse().ok())
@@ -192,7 +192,7 @@ pub(crate) fn parse_name(text: &str) -> Result<String, BadValue> {
 }
 
 /// Parses a secret of visible ASCII. Error messages never quote it.
-pub(crate) fn secret(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_secret(text: &str) -> Result<String, BadValue> {
     reject_placeholder(text)?;
     if !text.is_empty() && text.len() <= 4096 && text.bytes().all(|b| b.is_ascii_graphic()) {
         Ok(text.to_owned())

@@ -52,11 +52,11 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
     // Kubernetes resources add routes and consumers later.
     if !config.kubernetes.enabled {
-        check_usage(config, warnings);
+        check_auth_is_used(config, warnings);
     }
 }
 
-fn check_usage(config: &Config, warnings: &mut Warnings<'_>) {
+fn check_auth_is_used(config: &Config, warnings: &mut Warnings<'_>) {
     let mut all_consumers = config.consumers.iter();
     let has_issuers = all_consumers.any(|consumer| !consumer.issuers.is_empty());
     let mut all_consumers = config.consumers.iter();

@@ -9,16 +9,16 @@ use crate::text::scalars::sanitize_for_message;
 use crate::tree::{Node, Value};
 
 pub(super) fn check(warnings: &mut Warnings<'_>) {
-    visit(&warnings.source.root, ValueType::Object(&ROOT), "", warnings);
+    warn_about_empty_values(&warnings.source.root, ValueType::Object(&ROOT), "", warnings);
 }
 
-fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>) {
+fn warn_about_empty_values(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>) {
     match &node.value {
         Value::Null | Value::Scalar(_) => {}
         Value::List(nodes) => {
             let sections = nodes.iter().enumerate();
             for (index, section) in sections.filter(|(_, node)| matches!(node.value, Value::Map(_))) {
-                visit(section, values, &format!("{path}[{index}]"), warnings);
+                warn_about_empty_values(section, values, &format!("{path}[{index}]"), warnings);
             }
         }
         Value::Map(entries) => {
@@ -36,7 +36,7 @@ fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>
                         "set a value, or remove the key",
                     );
                 } else if !entry.node.is_empty() {
-                    visit(&entry.node, values, &path, warnings);
+                    warn_about_empty_values(&entry.node, values, &path, warnings);
                 } else if let Some(effect) = empty_list_effect(&path, node) {
                     let remedy = "add an entry, or remove the key if that is intended";
                     warnings.add(&path, format!("is empty, so {effect}"), remedy);

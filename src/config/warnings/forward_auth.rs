@@ -11,7 +11,8 @@ use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
 use crate::text::scalars::sanitize_for_message;
 
-const REMEDY: &str = "send these requests through Weir, and restrict their routes to other `listeners`";
+const UNENFORCED_LIMIT_REMEDY: &str =
+    "send these requests through Weir, and restrict their routes to other `listeners`";
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let listeners = config.downstream.forward_auth_listeners.iter();
@@ -47,17 +48,17 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             let name = sanitize_for_message(rule.overrides.as_ref().unwrap_or(&rule.name));
             let problem =
                 format!("forward auth cannot apply `{setting}` of rule `{name}`: it does not see {unseen}");
-            warnings.add(&format!("rules[{index}]"), problem, REMEDY);
+            warnings.add(&format!("rules[{index}]"), problem, UNENFORCED_LIMIT_REMEDY);
         }
     }
     for (index, route) in &routes {
         if config
             .extensions
             .llm(route)
-            .is_some_and(|llm| !llm.models.is_empty())
+            .is_some_and(|llm| !llm.upstreams_by_model.is_empty())
         {
             let problem = "forward auth cannot apply `llm.models`, and rejects every request: it does not see request bodies";
-            warnings.add(&format!("routes[{index}].llm"), problem, REMEDY);
+            warnings.add(&format!("routes[{index}].llm"), problem, UNENFORCED_LIMIT_REMEDY);
         }
     }
     let keys = routes

@@ -15,7 +15,7 @@ use crate::model::routes::route::{Forward, RouteConfig};
 use crate::model::rules::headers::{rule_headers, selector_headers};
 
 /// Headers that name the client's address.
-const ADDRESS_HEADERS: [&str; 5] = [
+const CLIENT_ADDRESS_HEADERS: [&str; 5] = [
     "cf-connecting-ip",
     "forwarded",
     "true-client-ip",
@@ -83,7 +83,7 @@ struct HeaderSources<'c> {
     /// Whether Weir sets the consumer headers.
     sets_consumer_headers: bool,
     /// The routes whose `request_headers` set a header after rules have read it.
-    set_after_rules: HashMap<&'c HeaderName, Vec<&'c RouteConfig>>,
+    routes_setting_after_rules: HashMap<&'c HeaderName, Vec<&'c RouteConfig>>,
 }
 
 impl<'c> HeaderSources<'c> {
@@ -105,13 +105,13 @@ impl<'c> HeaderSources<'c> {
         Self {
             config,
             sets_consumer_headers: config.routes.iter().any(|route| route.auth.is_some()),
-            set_after_rules: set_later,
+            routes_setting_after_rules: set_later,
         }
     }
 
     fn check_rule(&self, key: &str, name: &HeaderName, scope: &RuleScope, warnings: &mut Warnings<'_>) {
         let is_copied = || self.config.routes.iter().any(|route| copies_header(route, name));
-        let remedy = if ADDRESS_HEADERS.contains(&name.as_str()) {
+        let remedy = if CLIENT_ADDRESS_HEADERS.contains(&name.as_str()) {
             Some("use `by: ip` or CIDR ranges, with `proxy.trusted_proxies`")
         } else if CONSUMER_HEADERS.contains(name) && !self.sets_consumer_headers && !is_copied() {
             Some("set `auth` on the routes")
@@ -126,7 +126,7 @@ impl<'c> HeaderSources<'c> {
             );
             return warnings.add(key, problem, remedy);
         }
-        let mut routes = self.set_after_rules.get(name).into_iter().flatten();
+        let mut routes = self.routes_setting_after_rules.get(name).into_iter().flatten();
         // Replacing the client's credential with the upstream's is common, and the rule is meant to see the former.
         let is_credential = ["authorization", "x-api-key", "apikey"].contains(&name.as_str());
         if let Some(route) = routes.find(|route| !is_credential && applies_to(scope, route)) {

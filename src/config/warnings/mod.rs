@@ -53,7 +53,7 @@ impl Config {
         if let Some(size) = self
             .proxy
             .memory_bytes_max
-            .and_then(|budget| self.smaller_table_size(budget))
+            .and_then(|budget| self.recommended_size_if_oversized(budget))
         {
             warnings.add(
                 "limits.max_keys",
@@ -72,7 +72,7 @@ impl Config {
 
     /// Returns up to 100 warnings about API keys that have expired at `now`.
     #[must_use]
-    pub fn expired_keys(&self, layer: &Layer, now: UnixMillis) -> Vec<ConfigError> {
+    pub fn expired_key_warnings(&self, layer: &Layer, now: UnixMillis) -> Vec<ConfigError> {
         let mut warnings = Warnings {
             source: layer,
             entries: Vec::new(),
@@ -98,7 +98,7 @@ impl Config {
     /// Describes the first warning that lets clients evade a limit or an access rule.
     #[doc(hidden)]
     #[must_use]
-    pub fn evasion_warning(&self) -> Option<String> {
+    pub fn limit_evasion_warning(&self) -> Option<String> {
         self.first_warning(&[
             headers::check_rules,
             precedence::check,
@@ -108,14 +108,14 @@ impl Config {
 
     /// Describes the first limit that a forward auth listener cannot enforce.
     #[must_use]
-    pub fn forward_auth_gap(&self) -> Option<String> {
+    pub fn forward_auth_limit_warning(&self) -> Option<String> {
         self.first_warning(&[forward_auth::check])
     }
 
     /// Returns the names of the lists `limits.deny` and `limits.exempt` that are set, if the rate limit service has
     /// descriptors. These lists do not apply to descriptors.
     #[doc(hidden)]
-    pub fn lists_ignored_by_descriptors(&self) -> impl Iterator<Item = &'static str> + use<> {
+    pub fn selector_lists_ignored_by_descriptors(&self) -> impl Iterator<Item = &'static str> + use<> {
         let has_descriptors = self.ratelimit.listen.is_some() && !self.ratelimit.domains.is_empty();
         let lists = [
             ("limits.deny", self.limits.deny.is_empty()),

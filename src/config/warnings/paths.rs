@@ -1,7 +1,7 @@
 //! Recognizes pattern syntax of other routers in paths that Weir compares literally.
 
 /// Describes the pattern syntax in the normalized `path`, if it has any.
-pub(super) fn pattern_syntax(path: &str) -> Option<&'static str> {
+pub(super) fn describe_pattern_syntax(path: &str) -> Option<&'static str> {
     let is_parameter = |segment: &str| {
         let is_named = segment
             .strip_prefix(':')

@@ -5,7 +5,7 @@ use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteConfig, RouteMatch};
 
 /// Bounds the comparisons per protected route. Converted Kong files can have thousands of priorities.
-const COMPARISONS_MAX: usize = 1000;
+const ROUTE_COMPARISONS_MAX: usize = 1000;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let matches = config.routes.iter().filter(|route| !has_access_rules(route));
@@ -14,7 +14,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         .filter(|(route, one)| {
             one.priority > 0 && route.upstreams().next().is_some() && is_unconditional(one)
         })
-        .take(COMPARISONS_MAX)
+        .take(ROUTE_COMPARISONS_MAX)
         .collect();
     let routes = config.routes.iter().enumerate();
     for (index, route) in routes.filter(|(_, route)| has_access_rules(route)) {

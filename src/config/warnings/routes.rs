@@ -4,7 +4,7 @@ use http::StatusCode;
 use ipnet::IpNet;
 
 use super::Warnings;
-use super::paths::{is_glob, pattern_syntax};
+use super::paths::{describe_pattern_syntax, is_glob};
 use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteAction, RouteConfig, RouteMatch, UrlScheme, ValueMatch};
 use crate::text::scalars::sanitize_for_message;
@@ -57,7 +57,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
     match &one.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => {
-            if let Some(syntax) = pattern_syntax(path) {
+            if let Some(syntax) = describe_pattern_syntax(path) {
                 let shown = sanitize_for_message(path);
                 let problem = format!("path `{shown}` is compared literally: {syntax}");
                 warnings.add(

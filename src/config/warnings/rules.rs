@@ -9,7 +9,7 @@ use weir_rules::{
 
 use super::Warnings;
 use super::authentication::accepts_jwt;
-use super::paths::pattern_syntax;
+use super::paths::describe_pattern_syntax;
 use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteConfig};
 use crate::model::rules::definition::RuleDefinition;
@@ -19,9 +19,9 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let limits = &config.limits;
     let global = [("limits.exempt", &limits.exempt), ("limits.deny", &limits.deny)];
     for (key, selectors) in global {
-        check_paths(selectors, key, || config.routes.iter().collect(), warnings);
+        check_path_selectors(selectors, key, || config.routes.iter().collect(), warnings);
     }
-    for key in config.lists_ignored_by_descriptors() {
+    for key in config.selector_lists_ignored_by_descriptors() {
         let remedy = "move the list to the rules, and give these clients a descriptor with `unlimited` or a limit of 0";
         warnings.add(
             key,
@@ -29,7 +29,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             remedy,
         );
     }
-    check_leases(config, warnings);
+    check_leases_enabled(config, warnings);
     check_quota_routes(config, warnings);
     check_llm(config, warnings);
     for (index, rule) in indexed_rules(config) {
@@ -45,9 +45,9 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             ("exempt", &rule.exempt),
             ("deny", &rule.deny),
         ] {
-            check_paths(selectors, &format!("rules[{index}].{name}"), routes, warnings);
+            check_path_selectors(selectors, &format!("rules[{index}].{name}"), routes, warnings);
         }
-        check_rate(rule, index, warnings);
+        check_bucket_rate(rule, index, warnings);
         if rule.overrides.is_none() {
             if matches!(rule.scope, RuleScope::Upstream(_)) && routes().is_empty() {
                 let problem = "the rule never applies, because no route forwards to this upstream";
@@ -86,7 +86,7 @@ pub(super) fn applies_to(scope: &RuleScope, route: &RouteConfig) -> bool {
 }
 
 /// Warns about settings that disable leases, without which buckets and concurrency limits are not enforced cluster-wide.
-fn check_leases(config: &Config, warnings: &mut Warnings<'_>) {
+fn check_leases_enabled(config: &Config, warnings: &mut Warnings<'_>) {
     let mut rules = config.limits.rules.iter();
     let Some(rule) = rules.find(|rule| rule.needs_leases(config.sync.mode)) else {
         return;
@@ -133,7 +133,7 @@ fn check_quota_routes(config: &Config, warnings: &mut Warnings<'_>) {
 fn check_llm(config: &Config, warnings: &mut Warnings<'_>) {
     let rules = config.limits.rules.iter();
     let rules: Vec<_> = rules
-        .filter(|rule| rule.token_cost.is_some() || rule.reads_model())
+        .filter(|rule| rule.llm_token_cost.is_some() || rule.reads_model())
         .collect();
     for (index, route) in config.routes.iter().enumerate() {
         let Some(rule) = rules.iter().find(|rule| applies_to(&rule.scope, route)) else {
@@ -161,7 +161,7 @@ fn check_llm(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-fn check_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
+fn check_bucket_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
     let rates = rule.windows.iter();
     let mut rates = rates.filter(|limit| matches!(limit.kind(), LimitKind::Bucket { .. }));
     let Some(rate) = rates.find(|rate| rate.period != rate.period.unqualified()) else {
@@ -200,7 +200,7 @@ fn routes_of_rule<'c>(config: &'c Config, rule: &Rule) -> Vec<&'c RouteConfig> {
     }
 }
 
-fn check_paths<'c>(
+fn check_path_selectors<'c>(
     selectors: &[Selector],
     key: &str,
     routes: impl Fn() -> Vec<&'c RouteConfig>,
@@ -208,7 +208,7 @@ fn check_paths<'c>(
 ) {
     for selector in selectors {
         let Selector::Path(path) = selector else { continue };
-        if let Some(syntax) = pattern_syntax(path) {
+        if let Some(syntax) = describe_pattern_syntax(path) {
             let shown = sanitize_for_message(path);
             let problem = format!("`path:{shown}` matches one exact path: {syntax}");
             warnings.add(
@@ -241,7 +241,7 @@ fn check_rate_limit_key<'c>(
     routes: impl Fn() -> Vec<&'c RouteConfig>,
     warnings: &mut Warnings<'_>,
 ) {
-    if rule.count_by.key_parts().contains(&KeyPart::Group)
+    if rule.count_by.key_parts().contains(&KeyPart::ConsumerGroup)
         && routes().iter().all(|route| route.auth.is_none())
     {
         let problem =

@@ -11,7 +11,7 @@ use crate::model::routes::route::RouteConfig;
 use crate::model::upstreams::upstream::UpstreamConfig;
 
 /// A condition, the keys that have no effect while it holds, and the reason.
-type DisabledSettings<'d> = (bool, &'d [&'d str], &'d str);
+type IneffectiveSettings<'d> = (bool, &'d [&'d str], &'d str);
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     check_node(config, warnings);
@@ -27,7 +27,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, rule) in indexed_rules(config).filter(|(_, rule)| rule.overrides.is_none()) {
         // Without `mode`, the rule follows `weir mode` at runtime.
         let is_never_bounded = rule.mode.is_some_and(|mode| mode != SyncMode::Bounded);
-        let disabled: [DisabledSettings<'_>; _] = [(
+        let disabled: [IneffectiveSettings<'_>; _] = [(
             is_never_bounded,
             &["when_without_share"],
             "the rule's `mode` is not `bounded`",
@@ -45,7 +45,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 fn check_node(config: &Config, warnings: &mut Warnings<'_>) {
     let (cluster, proxy, service) = (&config.cluster, &config.proxy, &config.ratelimit);
     let kubernetes = &config.kubernetes;
-    let disabled: [DisabledSettings<'_>; _] = [
+    let disabled: [IneffectiveSettings<'_>; _] = [
         (
             cluster.key.is_some() || cluster.key_file.is_some(),
             &["cluster.insecure_gossip"],
@@ -123,7 +123,7 @@ fn check_node(config: &Config, warnings: &mut Warnings<'_>) {
 }
 
 fn check_upstream(upstream: &UpstreamConfig, prefix: &str, warnings: &mut Warnings<'_>) {
-    let disabled: [DisabledSettings<'_>; _] = [
+    let disabled: [IneffectiveSettings<'_>; _] = [
         (
             upstream.tls.insecure_accept_any_certificate,
             &["tls.ca_file"],
@@ -170,7 +170,7 @@ fn check_route(route: &RouteConfig, prefix: &str, warnings: &mut Warnings<'_>) {
         exp: false,
         nbf: false,
     };
-    let disabled: [DisabledSettings<'_>; _] = [
+    let disabled: [IneffectiveSettings<'_>; _] = [
         (
             route.terms.tls_passthrough,
             &[
@@ -209,7 +209,7 @@ fn check_route(route: &RouteConfig, prefix: &str, warnings: &mut Warnings<'_>) {
     report(prefix, &disabled, warnings);
 }
 
-fn report(prefix: &str, disabled: &[DisabledSettings<'_>], warnings: &mut Warnings<'_>) {
+fn report(prefix: &str, disabled: &[IneffectiveSettings<'_>], warnings: &mut Warnings<'_>) {
     for (_, keys, reason) in disabled.iter().filter(|(applies, ..)| *applies) {
         for key in keys.iter().map(|key| format!("{prefix}{key}")) {
             if warnings.source.is_customized(&key) {

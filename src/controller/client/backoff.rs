@@ -10,7 +10,7 @@ use rand::Rng;
 pub(crate) struct Backoff {
     min: Duration,
     max: Duration,
-    failures: u32,
+    failure_count: u32,
 }
 
 impl Backoff {
@@ -18,20 +18,23 @@ impl Backoff {
         Self {
             min,
             max,
-            failures: 0,
+            failure_count: 0,
         }
     }
 
     /// Records a failure, and returns the delay before the next attempt.
     pub(crate) fn next_delay(&mut self, rng: &mut impl Rng) -> Duration {
-        let wait = self.min.saturating_mul(1 << self.failures.min(16)).min(self.max);
-        self.failures += 1;
+        let wait = self
+            .min
+            .saturating_mul(1 << self.failure_count.min(16))
+            .min(self.max);
+        self.failure_count += 1;
         jitter(wait, rng)
     }
 
     /// Resets the delay to the minimum after a success.
     pub(crate) fn reset(&mut self) {
-        self.failures = 0;
+        self.failure_count = 0;
     }
 }
 

@@ -40,7 +40,7 @@ pub enum ClientError {
     },
     /// The configuration has an unusable value, such as a malformed certificate.
     #[error("invalid API server client configuration: {0}")]
-    Invalid(#[source] Box<kube::Error>),
+    InvalidConfig(#[source] Box<kube::Error>),
 }
 
 /// Returns the first line of `error`. Later lines of a YAML error quote the kubeconfig, which has credentials. For the same
@@ -84,7 +84,7 @@ impl ClientConfig {
     /// Builds the client. Must be called within a Tokio runtime, because the client spawns tasks.
     pub(crate) fn client(&self) -> Result<Client, ClientError> {
         self.try_client()
-            .map_err(|error| ClientError::Invalid(error.into()))
+            .map_err(|error| ClientError::InvalidConfig(error.into()))
     }
 
     /// Builds the `kube` layers over an HTTP client with timeouts and TCP keepalive. The default stack would also retry, which

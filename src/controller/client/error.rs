@@ -25,7 +25,7 @@ pub(crate) enum RequestError {
     #[error("{0}")]
     Unreachable(String),
     #[error("API server response exceeds {0} bytes")]
-    TooLong(usize),
+    ResponseTooLarge(usize),
     #[error("malformed API server message: {0}")]
     Malformed(String),
 }
@@ -67,7 +67,7 @@ impl RequestError {
             Self::Rejected { .. } => ErrorKind::Rejected,
             Self::Timeout(_) => ErrorKind::Timeout,
             Self::Unreachable(_) => ErrorKind::Unreachable,
-            Self::TooLong(_) | Self::Malformed(_) => ErrorKind::Malformed,
+            Self::ResponseTooLarge(_) | Self::Malformed(_) => ErrorKind::Malformed,
         }
     }
 

@@ -26,7 +26,7 @@ const RESPONSE_BYTES_MAX: usize = 512 << 20;
 pub(crate) const PAGE_SIZE: u32 = 250;
 
 /// The maximum length of a line of a watch, which holds one object.
-const LINE_BYTES_MAX: usize = 8 << 20;
+const WATCH_LINE_BYTES_MAX: usize = 8 << 20;
 
 /// The maximum size of an error response body that is read.
 const ERROR_BODY_BYTES_MAX: usize = 64 << 10;
@@ -115,7 +115,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, RequestError> {
     let body = Limited::new(body, bytes_max).collect().await;
     let body = body.map_err(|error| match error.downcast_ref::<LengthLimitError>() {
-        Some(_) => RequestError::TooLong(bytes_max),
+        Some(_) => RequestError::ResponseTooLarge(bytes_max),
         None => RequestError::unreachable(&*error),
     });
     Ok(body?.to_bytes())
@@ -140,8 +140,8 @@ impl WatchLines {
                 return Ok(Some(line.freeze()));
             }
             self.scanned_bytes = self.buffer.len();
-            if self.scanned_bytes > LINE_BYTES_MAX {
-                return Err(RequestError::TooLong(LINE_BYTES_MAX));
+            if self.scanned_bytes > WATCH_LINE_BYTES_MAX {
+                return Err(RequestError::ResponseTooLarge(WATCH_LINE_BYTES_MAX));
             }
             let frame = timeout(self.idle_timeout, self.body.frame()).await;
             let frame = frame.map_err(|_| RequestError::Timeout(self.idle_timeout))?;

@@ -90,29 +90,29 @@ mod tests {
     use super::*;
     use crate::clock::now;
 
-    const DURATION: Duration = Duration::from_secs(15);
+    const LEASE_DURATION: Duration = Duration::from_secs(15);
 
-    fn election(identity: &str) -> Election {
-        Election::new(identity.to_owned(), DURATION)
+    fn new_election(identity: &str) -> Election {
+        Election::new(identity.to_owned(), LEASE_DURATION)
     }
 
     #[test]
     fn a_lease_is_taken_when_it_has_not_changed_for_its_duration() {
-        let (a, mut b) = (election("a"), election("b"));
+        let (a, mut b) = (new_election("a"), new_election("b"));
         let start = now();
         let lease = a.acquire(json!({}), "1");
         assert!(!b.can_acquire(&lease, start));
-        assert!(!b.can_acquire(&lease, start + DURATION - Duration::from_millis(1)));
+        assert!(!b.can_acquire(&lease, start + LEASE_DURATION - Duration::from_millis(1)));
         // A renewed lease is new to each observer, regardless of its timestamps.
         let lease = a.acquire(lease, "2");
-        assert!(!b.can_acquire(&lease, start + DURATION));
-        assert!(!b.can_acquire(&lease, start + DURATION * 2 - Duration::from_millis(1)));
-        assert!(b.can_acquire(&lease, start + DURATION * 2));
+        assert!(!b.can_acquire(&lease, start + LEASE_DURATION));
+        assert!(!b.can_acquire(&lease, start + LEASE_DURATION * 2 - Duration::from_millis(1)));
+        assert!(b.can_acquire(&lease, start + LEASE_DURATION * 2));
     }
 
     #[test]
     fn a_lease_that_was_given_up_is_free_at_once() {
-        let (a, mut b) = (election("a"), election("b"));
+        let (a, mut b) = (new_election("a"), new_election("b"));
         let lease = a.acquire(json!({"metadata": {"resourceVersion": "7"}}), "1");
         assert!(!b.can_acquire(&lease, now()));
         let lease = Election::release(lease, "2");
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn who_renews_a_lease_does_not_acquire_it_again() {
-        let (mut a, b) = (election("a"), election("b"));
+        let (mut a, b) = (new_election("a"), new_election("b"));
         let lease = a.acquire(json!({}), "1");
         assert!(a.can_acquire(&lease, now()));
         let lease = a.acquire(lease, "2");
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn a_lease_for_ever_is_not_respected_for_ever() {
-        let mut b = election("b");
+        let mut b = new_election("b");
         let lease = json!({"spec": {"holderIdentity": "a", "leaseDurationSeconds": 1_000_000_000}});
         let start = now();
         assert!(!b.can_acquire(&lease, start));

@@ -24,7 +24,7 @@ use crate::options::Timing;
 const CONCURRENT_REQUESTS_MAX: usize = 16;
 
 /// The maximum number of fetches in progress, including those that wait to retry.
-const FETCHES_MAX: usize = 1024;
+const PENDING_FETCHES_MAX: usize = 1024;
 
 pub(crate) struct Fetcher {
     pub(crate) api: ApiClient,
@@ -44,10 +44,10 @@ impl Fetcher {
         let (permits, is_failing) = (Semaphore::new(CONCURRENT_REQUESTS_MAX), AtomicBool::new(false));
         let (this, permits, is_failing) = (&self, &permits, &is_failing);
         let perform = |fetch: FetchRequest| async move {
-            let (source, name, failures) = (fetch.source, fetch.name, fetch.failures);
+            let (source, name, failures) = (fetch.source, fetch.name, fetch.consecutive_failures);
             if failures > 0 {
                 let wait = this.timing.retry_min.saturating_mul(1 << (failures - 1).min(16));
-                sleep(wait.min(this.timing.retry_max)).await;
+                sleep(wait.min(this.timing.retry_delay_max)).await;
             }
             let _permit = permits.acquire().await;
             let outcome = this.fetch(source.kind, &name).await;
@@ -60,14 +60,14 @@ impl Fetcher {
                     if !was_failing {
                         warn!(objects, %name, %failure, "failed to fetch a referenced resource; retrying");
                     }
-                    sleep(failure.retry_after().min(this.timing.retry_max)).await;
+                    sleep(failure.retry_after().min(this.timing.retry_delay_max)).await;
                     SourceEvent::FetchFailed(name)
                 }
             };
             let _ = this.events.send((source, change)).await;
         };
         let fetches = stream::poll_fn(|context| fetches.poll_recv(context));
-        fetches.for_each_concurrent(FETCHES_MAX, perform).await;
+        fetches.for_each_concurrent(PENDING_FETCHES_MAX, perform).await;
     }
 
     async fn fetch(&self, kind: Kind, name: &Name) -> Result<Option<Manifest>, RequestError> {

@@ -18,10 +18,10 @@ use weir_kubernetes::{Kind, Manifest, Objects};
 use super::source::normalize;
 
 /// The start of the first line, which ends with the checksum of the rest of the file. The number is the format version.
-const HEADER_PREFIX: &str = "weir kubernetes objects 1 ";
+const FILE_HEADER_PREFIX: &str = "weir kubernetes objects 1 ";
 
 /// The maximum file size. Reading a larger file would take longer than an API server outage lasts.
-const BYTES_MAX: u64 = 1 << 30;
+const CACHE_FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// The on-disk cache of the objects, identified by its path.
 #[derive(Clone, Debug)]
@@ -35,7 +35,7 @@ pub(crate) enum CacheError {
     #[error("not an object cache file, or unsupported format version")]
     UnknownFormat,
     #[error("object cache checksum mismatch")]
-    Checksum,
+    ChecksumMismatch,
     #[error("malformed object cache: {0}")]
     Malformed(#[from] serde_json::Error),
     #[error("object cache exceeds 1 GiB")]
@@ -49,17 +49,17 @@ impl ObjectCache {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             metadata => metadata?,
         };
-        if metadata.len() > BYTES_MAX {
+        if metadata.len() > CACHE_FILE_BYTES_MAX {
             return Err(CacheError::TooLarge);
         }
         let bytes = fs::read(&self.0)?;
         let end = memchr::memchr(b'\n', &bytes).ok_or(CacheError::UnknownFormat)?;
         let (head, body) = (&bytes[..end], &bytes[end + 1..]);
         let checksum = head
-            .strip_prefix(HEADER_PREFIX.as_bytes())
+            .strip_prefix(FILE_HEADER_PREFIX.as_bytes())
             .ok_or(CacheError::UnknownFormat)?;
         if checksum != checksum_of(body).as_bytes() {
-            return Err(CacheError::Checksum);
+            return Err(CacheError::ChecksumMismatch);
         }
         let mut by_kind: BTreeMap<String, Vec<Manifest>> = serde_json::from_slice(body)?;
         let mut objects = Objects::default();
@@ -82,8 +82,8 @@ impl ObjectCache {
             (kind.resource().kind, objects)
         });
         let body = serde_json::to_vec(&by_kind.collect::<BTreeMap<_, _>>())?;
-        let head = format!("{HEADER_PREFIX}{}\n", checksum_of(&body));
-        if (head.len() + body.len()) as u64 > BYTES_MAX {
+        let head = format!("{FILE_HEADER_PREFIX}{}\n", checksum_of(&body));
+        if (head.len() + body.len()) as u64 > CACHE_FILE_BYTES_MAX {
             return Err(CacheError::TooLarge);
         }
         let mut temp = self.0.clone().into_os_string();
@@ -122,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    fn objects(version: &str) -> Objects {
+    fn build_objects_at_version(version: &str) -> Objects {
         let mut objects = Objects::default();
         for kind in [Kind::HttpRoute, Kind::Secret, Kind::Namespace] {
             let object =
@@ -138,11 +138,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let copy = ObjectCache(folder.path().join("objects"));
         assert_eq!(copy.read().unwrap(), None);
-        copy.write(&objects("1")).unwrap();
+        copy.write(&build_objects_at_version("1")).unwrap();
         // What a writer left that was stopped is in nobody's way.
         fs::write(folder.path().join("objects.new"), "weir").unwrap();
-        copy.write(&objects("2")).unwrap();
-        assert_eq!(copy.read().unwrap(), Some(objects("2")));
+        copy.write(&build_objects_at_version("2")).unwrap();
+        assert_eq!(copy.read().unwrap(), Some(build_objects_at_version("2")));
         let mode = fs::metadata(&copy.0).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
@@ -152,7 +152,7 @@ mod tests {
     fn a_file_that_is_not_whole_is_not_read() {
         let folder = tempfile::tempdir().unwrap();
         let copy = ObjectCache(folder.path().join("objects"));
-        copy.write(&objects("1")).unwrap();
+        copy.write(&build_objects_at_version("1")).unwrap();
         let bytes = fs::read(&copy.0).unwrap();
         for end in [0, 10, bytes.len() / 2, bytes.len() - 1] {
             fs::write(&copy.0, &bytes[..end]).unwrap();
@@ -161,13 +161,13 @@ mod tests {
         let mut changed = bytes.clone();
         *changed.last_mut().unwrap() ^= 1;
         fs::write(&copy.0, &changed).unwrap();
-        assert!(matches!(copy.read(), Err(CacheError::Checksum)));
+        assert!(matches!(copy.read(), Err(CacheError::ChecksumMismatch)));
         fs::write(&copy.0, [b"x", &bytes[..]].concat()).unwrap();
         assert!(matches!(copy.read(), Err(CacheError::UnknownFormat)));
         assert!(ObjectCache(folder.path().to_owned()).read().is_err());
         assert!(
             ObjectCache(folder.path().join("no/folder"))
-                .write(&objects("1"))
+                .write(&build_objects_at_version("1"))
                 .is_err()
         );
     }

@@ -14,7 +14,7 @@ use weir_telemetry::log::{error, info, warn};
 use super::object_cache::ObjectCache;
 use super::reference_tracker::ObjectKey;
 use super::source::{FetchRequest, SourceEvent, WatchSource};
-use super::store::{References, Snapshot, Store, SyncState};
+use super::store::{FindReferences, Snapshot, Store, SyncState};
 use crate::clock::now;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
@@ -29,14 +29,14 @@ const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Finds the Secrets and `ConfigMap`s that the objects refer to, and queues their fetches.
 pub(crate) struct ReferenceLoader {
     pub(crate) find_references: ReferencesFn,
-    pub(crate) fetches: mpsc::UnboundedSender<FetchRequest>,
+    pub(crate) fetch_requests: mpsc::UnboundedSender<FetchRequest>,
 }
 
 /// The callback that returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type ReferencesFn = Box<dyn Fn(&Objects) -> BTreeSet<ObjectKey> + Send>;
 
 /// Applies batches of `events` to the store, and publishes the resulting snapshots on `snapshots`.
-pub(crate) async fn publish(
+pub(crate) async fn publish_snapshots(
     (mut store, loader): (Store, ReferenceLoader),
     mut events: mpsc::Receiver<(WatchSource, SourceEvent)>,
     snapshots: watch::Sender<Arc<Snapshot>>,
@@ -45,7 +45,7 @@ pub(crate) async fn publish(
     metrics: Arc<ApiserverMetrics>,
 ) {
     let mut held_until = None;
-    let mut sync_timeout = pin!(sleep(timing.sync_timeout));
+    let mut sync_timeout = pin!(sleep(timing.initial_sync_timeout));
     let mut batch = Vec::new();
     // Changes of only statuses are published with a delay, because thousands are written in a row.
     let (mut generation, mut status_deadline) = (None, None);
@@ -75,12 +75,12 @@ pub(crate) async fn publish(
         }
         metrics.set_forbidden_kinds(store.forbidden());
         for fetch in store.start_fetches(&*loader.find_references) {
-            let _ = loader.fetches.send(fetch);
+            let _ = loader.fetch_requests.send(fetch);
         }
         let meta = store.meta();
-        let is_held = store.is_loading() && held_until.is_none_or(|until| now() < until);
+        let is_held = store.is_loading_references() && held_until.is_none_or(|until| now() < until);
         held_until = is_held.then(|| held_until.unwrap_or_else(|| now() + FETCH_WAIT_MAX));
-        if !is_held && meta.sync_state != SyncState::Waiting && snapshots.borrow().meta != meta {
+        if !is_held && meta.sync_state != SyncState::AwaitingInitialLists && snapshots.borrow().meta != meta {
             let is_changed = generation != Some(store.spec_generation())
                 || snapshots.borrow().meta.sync_state != meta.sync_state;
             if is_changed {
@@ -91,12 +91,12 @@ pub(crate) async fn publish(
                 (!is_changed).then(|| status_deadline.unwrap_or_else(|| now() + timing.status_batch_delay));
         }
         // Lets related changes accumulate into one batch.
-        sleep(timing.batch_delay).await;
+        sleep(timing.change_batch_delay).await;
     }
 }
 
 /// Stops waiting for the initial lists: falls back to the object cache, and logs the resources that are missing.
-async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, references: References<'_>) {
+async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, references: FindReferences<'_>) {
     let unlisted = store.unlisted_sources();
     let missing: Vec<_> = unlisted.map(|one| one.kind.resource().plural).collect();
     let missing = if missing.is_empty() {
@@ -127,12 +127,14 @@ async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, referen
             missing,
             "access to these resources is forbidden; continuing without them"
         ),
-        SyncState::Cached => warn!(missing, "failed to list these resources; using the object cache"),
-        SyncState::Waiting if !store.forbidden().is_empty() => error!(
+        SyncState::UsingCachedObjects => {
+            warn!(missing, "failed to list these resources; using the object cache");
+        }
+        SyncState::AwaitingInitialLists if !store.forbidden().is_empty() => error!(
             missing,
             "access to required resources is forbidden; this node is not ready until it can list them"
         ),
-        SyncState::Waiting => error!(
+        SyncState::AwaitingInitialLists => error!(
             missing,
             "failed to list these resources and no object cache is available; this node is not ready until they are listed"
         ),

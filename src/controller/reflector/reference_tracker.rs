@@ -8,7 +8,7 @@ use weir_kubernetes::{Kind, Name};
 
 /// After this many failed fetches, a starting node stops waiting for an object: one that the API server cannot return must not
 /// keep all new pods unready. References to it fail closed.
-const STARTUP_FAILURES_MAX: u32 = 5;
+const STARTUP_FETCH_FAILURES_MAX: u32 = 5;
 
 pub(crate) type ObjectKey = (Kind, Name);
 
@@ -25,12 +25,12 @@ struct FetchState {
     /// No change was seen since the last fetch began.
     is_fresh: bool,
     /// Consecutive failed fetches.
-    failures: u32,
+    consecutive_failures: u32,
 }
 
 impl ReferenceTracker {
     /// Replaces the set of referenced objects. Returns those that are no longer in it.
-    pub(crate) fn replace(&mut self, keys: BTreeSet<ObjectKey>) -> Vec<ObjectKey> {
+    pub(crate) fn replace_references(&mut self, keys: BTreeSet<ObjectKey>) -> Vec<ObjectKey> {
         let mut previous = std::mem::take(&mut self.states);
         for key in keys {
             let state = previous.remove(&key).unwrap_or_default();
@@ -60,7 +60,7 @@ impl ReferenceTracker {
         for (key, state) in &mut self.states {
             if !state.is_fresh && is_watched(key) && self.in_flight.insert(key.clone()) {
                 state.is_fresh = true;
-                pending.push((key.clone(), state.failures));
+                pending.push((key.clone(), state.consecutive_failures));
             }
         }
         pending
@@ -72,7 +72,7 @@ impl ReferenceTracker {
         let Some(state) = self.states.get_mut(key) else {
             return false;
         };
-        (state.is_loaded, state.failures) = (true, 0);
+        (state.is_loaded, state.consecutive_failures) = (true, 0);
         true
     }
 
@@ -80,7 +80,8 @@ impl ReferenceTracker {
     pub(crate) fn record_failure(&mut self, key: &ObjectKey) {
         self.in_flight.remove(key);
         if let Some(state) = self.states.get_mut(key) {
-            (state.is_fresh, state.failures) = (false, state.failures.saturating_add(1));
+            (state.is_fresh, state.consecutive_failures) =
+                (false, state.consecutive_failures.saturating_add(1));
         }
     }
 
@@ -91,15 +92,15 @@ impl ReferenceTracker {
     }
 
     /// The objects that a starting node waits for.
-    pub(crate) fn blocking_startup(&self) -> impl Iterator<Item = &ObjectKey> {
+    pub(crate) fn keys_blocking_startup(&self) -> impl Iterator<Item = &ObjectKey> {
         self.never_fetched()
-            .filter(|key| self.states[*key].failures < STARTUP_FAILURES_MAX)
+            .filter(|key| self.states[*key].consecutive_failures < STARTUP_FETCH_FAILURES_MAX)
     }
 
     /// Whether the first fetch of a newly referenced object is in flight.
     pub(crate) fn is_loading(&self) -> bool {
         let mut states = self.in_flight.iter().filter_map(|key| self.states.get(key));
-        states.any(|state| !state.is_loaded && state.failures == 0)
+        states.any(|state| !state.is_loaded && state.consecutive_failures == 0)
     }
 }
 
@@ -110,7 +111,7 @@ mod tests {
     fn tracker_with_secret() -> (ReferenceTracker, ObjectKey) {
         let key = (Kind::Secret, Name::new("shop", "tls"));
         let mut tracker = ReferenceTracker::default();
-        tracker.replace([key.clone()].into());
+        tracker.replace_references([key.clone()].into());
         (tracker, key)
     }
 
@@ -130,14 +131,14 @@ mod tests {
     #[test]
     fn an_object_that_cannot_be_fetched_blocks_neither_updates_nor_startup() {
         let (mut tracker, key) = tracker_with_secret();
-        for failures in 0..STARTUP_FAILURES_MAX {
+        for failures in 0..STARTUP_FETCH_FAILURES_MAX {
             assert_eq!(tracker.start_fetches(|_| true), [(key.clone(), failures)]);
             assert_eq!(
-                (tracker.is_loading(), tracker.blocking_startup().count()),
+                (tracker.is_loading(), tracker.keys_blocking_startup().count()),
                 (failures == 0, 1)
             );
             tracker.record_failure(&key);
         }
-        assert_eq!(tracker.blocking_startup().count(), 0);
+        assert_eq!(tracker.keys_blocking_startup().count(), 0);
     }
 }

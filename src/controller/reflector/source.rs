@@ -17,7 +17,7 @@ pub(crate) struct WatchSource {
 impl WatchSource {
     /// Returns the sources to watch. If `namespaces` is not empty, only those are watched, plus the Services in Weir's
     /// namespace `local`.
-    pub(crate) fn all(namespaces: &[String], local: &str) -> BTreeSet<Self> {
+    pub(crate) fn all_for_namespaces(namespaces: &[String], local: &str) -> BTreeSet<Self> {
         let mut sources = BTreeSet::new();
         for kind in Kind::ALL {
             let source = |namespace| Self { kind, namespace };
@@ -63,7 +63,7 @@ pub(crate) enum SourceEvent {
     /// An object was created or changed.
     Applied(Name, Manifest),
     /// An object of a kind that is loaded by reference was created or changed.
-    Modified(Name),
+    ReferencedObjectChanged(Name),
     /// A referenced object was fetched; `None` if it does not exist.
     Fetched(Name, Option<Manifest>),
     /// A referenced object could not be fetched.
@@ -112,5 +112,5 @@ pub(crate) struct FetchRequest {
     pub(crate) source: WatchSource,
     pub(crate) name: Name,
     /// Consecutive failures so far.
-    pub(crate) failures: u32,
+    pub(crate) consecutive_failures: u32,
 }

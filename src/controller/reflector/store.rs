@@ -11,7 +11,7 @@ use super::reference_tracker::{ObjectKey, ReferenceTracker};
 use super::source::{FetchRequest, SourceEvent, WatchSource};
 
 /// A callback that returns the Secrets and `ConfigMap`s that the objects refer to.
-pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<ObjectKey>;
+pub(crate) type FindReferences<'r> = &'r dyn Fn(&Objects) -> BTreeSet<ObjectKey>;
 
 /// The list and watch state of one source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,9 +38,9 @@ impl SourceState {
 pub enum SyncState {
     /// No objects are in use, because the initial lists are not complete.
     #[default]
-    Waiting,
+    AwaitingInitialLists,
     /// Some or all objects come from the object cache.
-    Cached,
+    UsingCachedObjects,
     /// All objects come from the API server.
     Synced,
 }
@@ -72,13 +72,13 @@ pub(crate) struct Store {
     sources: BTreeMap<WatchSource, SourceState>,
     /// Whether the wait for the initial lists has timed out.
     is_initial_sync_over: bool,
-    has_cache: bool,
+    has_loaded_cache: bool,
     /// Required sources whose last request was denied.
     forbidden: BTreeSet<WatchSource>,
     reference_tracker: ReferenceTracker,
     references_are_stale: bool,
     /// Whether the store was ever synced. After that, a new reference no longer affects the sync state.
-    was_synced: bool,
+    was_ever_synced: bool,
 }
 
 impl Store {
@@ -105,12 +105,12 @@ impl Store {
             _ => {}
         }
         let state = match change {
-            SourceEvent::Listed(_) if source.kind.is_loaded_by_reference() => {
+            SourceEvent::Listed(_) if source.kind.is_loaded_only_if_referenced() => {
                 self.reference_tracker
                     .invalidate_all(|(kind, name)| *kind == source.kind && source.covers(name));
                 SourceState::Watching
             }
-            SourceEvent::Modified(name) => {
+            SourceEvent::ReferencedObjectChanged(name) => {
                 self.reference_tracker.invalidate(&(source.kind, name));
                 state
             }
@@ -128,11 +128,11 @@ impl Store {
                 state
             }
             SourceEvent::Listed(objects) => {
-                self.replace(source, objects);
+                self.replace_source_objects(source, objects);
                 SourceState::Watching
             }
             SourceEvent::NotInstalled => {
-                self.replace(source, Vec::new());
+                self.replace_source_objects(source, Vec::new());
                 SourceState::Watching
             }
             SourceEvent::Applied(name, object) => {
@@ -156,12 +156,12 @@ impl Store {
 
     /// Stops waiting for the initial lists. Unlisted sources are filled from `cache`, and forbidden kinds that are not required
     /// are skipped.
-    pub(crate) fn end_initial_sync(&mut self, cache: Option<&Objects>, references: References<'_>) {
+    pub(crate) fn end_initial_sync(&mut self, cache: Option<&Objects>, references: FindReferences<'_>) {
         self.is_initial_sync_over = true;
         let Some(cache) = cache else { return };
-        self.has_cache = true;
+        self.has_loaded_cache = true;
         for source in self.unlisted_sources().cloned().collect::<Vec<_>>() {
-            if !source.kind.is_loaded_by_reference() {
+            if !source.kind.is_loaded_only_if_referenced() {
                 for (name, object) in cache.iter(source.kind).filter(|(name, _)| source.covers(name)) {
                     self.put(source.kind, name.clone(), object.clone());
                 }
@@ -178,9 +178,9 @@ impl Store {
     }
 
     /// Returns the referenced objects that must be fetched now. Call it after each batch of changes, before [`Self::meta`].
-    pub(crate) fn start_fetches(&mut self, references: References<'_>) -> Vec<FetchRequest> {
+    pub(crate) fn start_fetches(&mut self, references: FindReferences<'_>) -> Vec<FetchRequest> {
         self.update_references(references);
-        self.was_synced |= self.sync_state() == SyncState::Synced;
+        self.was_ever_synced |= self.sync_state() == SyncState::Synced;
         let sources = &self.sources;
         let is_watched =
             |key: &ObjectKey| matches!(source_of(sources, key), Some((_, SourceState::Watching)));
@@ -190,24 +190,24 @@ impl Store {
             Some(FetchRequest {
                 source,
                 name: key.1,
-                failures,
+                consecutive_failures: failures,
             })
         };
         pending.into_iter().filter_map(fetch).collect()
     }
 
-    fn update_references(&mut self, references: References<'_>) {
+    fn update_references(&mut self, references: FindReferences<'_>) {
         if std::mem::take(&mut self.references_are_stale) {
             let mut keys = references(&self.objects);
             keys.retain(|key| source_of(&self.sources, key).is_some());
-            for (kind, name) in self.reference_tracker.replace(keys) {
+            for (kind, name) in self.reference_tracker.replace_references(keys) {
                 self.remove(kind, &name);
             }
         }
     }
 
     /// Returns whether a newly referenced object is still being fetched.
-    pub(crate) fn is_loading(&self) -> bool {
+    pub(crate) fn is_loading_references(&self) -> bool {
         self.reference_tracker.is_loading()
     }
 
@@ -246,17 +246,17 @@ impl Store {
         let has_references = || {
             let is_unavailable =
                 |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
-            self.was_synced || self.reference_tracker.blocking_startup().all(is_unavailable)
+            self.was_ever_synced || self.reference_tracker.keys_blocking_startup().all(is_unavailable)
         };
         let is_forbidden = |source: &WatchSource| self.forbidden.contains(source);
         if self.unlisted_sources().any(is_forbidden) {
-            SyncState::Waiting
+            SyncState::AwaitingInitialLists
         } else if states().all(is_ready) && states().any(is_listed) && has_references() {
             SyncState::Synced
-        } else if self.has_cache {
-            SyncState::Cached
+        } else if self.has_loaded_cache {
+            SyncState::UsingCachedObjects
         } else {
-            SyncState::Waiting
+            SyncState::AwaitingInitialLists
         }
     }
 
@@ -285,7 +285,7 @@ impl Store {
         }
     }
 
-    fn replace(&mut self, source: &WatchSource, objects: Vec<(Name, Manifest)>) {
+    fn replace_source_objects(&mut self, source: &WatchSource, objects: Vec<(Name, Manifest)>) {
         let listed: BTreeSet<&Name> = objects.iter().map(|(name, _)| name).collect();
         let known = self.objects.iter(source.kind).map(|(name, _)| name);
         let gone = known.filter(|name| source.covers(name) && !listed.contains(name));
@@ -338,24 +338,24 @@ mod tests {
     use super::*;
     use crate::reflector::source::normalize;
 
-    fn object(name: &str, version: u32) -> (Name, Manifest) {
+    fn build_object(name: &str, version: u32) -> (Name, Manifest) {
         let object =
             json!({"metadata": {"namespace": "shop", "name": name, "resourceVersion": version.to_string()}});
         normalize(Kind::HttpRoute, object).unwrap()
     }
 
-    fn source(kind: Kind) -> WatchSource {
+    fn build_watch_source(kind: Kind) -> WatchSource {
         WatchSource {
             kind,
             namespace: None,
         }
     }
 
-    fn store(kinds: &[Kind]) -> Store {
-        Store::new(kinds.iter().map(|kind| source(*kind)).collect())
+    fn build_store(kinds: &[Kind]) -> Store {
+        Store::new(kinds.iter().map(|kind| build_watch_source(*kind)).collect())
     }
 
-    fn names(store: &Store) -> Vec<String> {
+    fn stored_object_names(store: &Store) -> Vec<String> {
         let known = store.snapshot();
         known
             .objects
@@ -387,29 +387,35 @@ mod tests {
         };
         let (shop, other) = (within("shop"), within("other"));
         let mut store = Store::new([shop.clone(), other.clone()].into());
-        store.apply(&shop, SourceEvent::Listed(vec![object("a", 1), object("b", 1)]));
-        let (_, c) = object("c", 1);
+        store.apply(
+            &shop,
+            SourceEvent::Listed(vec![build_object("a", 1), build_object("b", 1)]),
+        );
+        let (_, c) = build_object("c", 1);
         store.apply(&other, SourceEvent::Listed(vec![(Name::new("other", "c"), c)]));
-        assert_eq!(names(&store), ["c", "a", "b"]);
+        assert_eq!(stored_object_names(&store), ["c", "a", "b"]);
         let revision = store.meta().revision;
-        store.apply(&shop, SourceEvent::Listed(vec![object("a", 1), object("b", 1)]));
+        store.apply(
+            &shop,
+            SourceEvent::Listed(vec![build_object("a", 1), build_object("b", 1)]),
+        );
         assert_eq!(store.meta().revision, revision, "nothing new was told");
-        store.apply(&shop, SourceEvent::Listed(vec![object("b", 2)]));
-        assert_eq!(names(&store), ["c", "b"]);
+        store.apply(&shop, SourceEvent::Listed(vec![build_object("b", 2)]));
+        assert_eq!(stored_object_names(&store), ["c", "b"]);
         assert!(store.meta().revision > revision);
     }
 
     #[test]
     fn objects_are_used_once_all_were_heard_of() {
-        let mut store = store(&[Kind::HttpRoute, Kind::Ingress]);
+        let mut store = build_store(&[Kind::HttpRoute, Kind::Ingress]);
         store.apply(
-            &source(Kind::HttpRoute),
-            SourceEvent::Listed(vec![object("a", 1)]),
+            &build_watch_source(Kind::HttpRoute),
+            SourceEvent::Listed(vec![build_object("a", 1)]),
         );
-        assert_eq!(store.meta().sync_state, SyncState::Waiting);
+        assert_eq!(store.meta().sync_state, SyncState::AwaitingInitialLists);
         // Right after its start, an API server has no rights to grant to anybody.
-        store.apply(&source(Kind::Ingress), SourceEvent::Forbidden);
-        assert_eq!(store.meta().sync_state, SyncState::Waiting);
+        store.apply(&build_watch_source(Kind::Ingress), SourceEvent::Forbidden);
+        assert_eq!(store.meta().sync_state, SyncState::AwaitingInitialLists);
         store.end_initial_sync(None, &|_| BTreeSet::new());
         assert_eq!(store.meta().sync_state, SyncState::Synced);
     }
@@ -424,18 +430,18 @@ mod tests {
             Kind::ConfigMap,
             Kind::Secret,
         ] {
-            let mut store = store(&[Kind::HttpRoute, kind]);
+            let mut store = build_store(&[Kind::HttpRoute, kind]);
             store.apply(
-                &source(Kind::HttpRoute),
-                SourceEvent::Listed(vec![object("a", 1)]),
+                &build_watch_source(Kind::HttpRoute),
+                SourceEvent::Listed(vec![build_object("a", 1)]),
             );
-            store.apply(&source(kind), SourceEvent::Forbidden);
+            store.apply(&build_watch_source(kind), SourceEvent::Forbidden);
             store.end_initial_sync(Some(&Objects::default()), &|_| BTreeSet::new());
             assert_eq!(
                 (store.meta().sync_state, store.forbidden()),
-                (SyncState::Waiting, [kind].into())
+                (SyncState::AwaitingInitialLists, [kind].into())
             );
-            store.apply(&source(kind), SourceEvent::Listed(Vec::new()));
+            store.apply(&build_watch_source(kind), SourceEvent::Listed(Vec::new()));
             assert_eq!(
                 (store.meta().sync_state, store.forbidden()),
                 (SyncState::Synced, [].into())
@@ -445,33 +451,36 @@ mod tests {
 
     #[test]
     fn a_node_that_may_list_nothing_waits() {
-        let mut store = store(&[Kind::HttpRoute, Kind::Secret]);
+        let mut store = build_store(&[Kind::HttpRoute, Kind::Secret]);
         for kind in [Kind::HttpRoute, Kind::Secret] {
-            store.apply(&source(kind), SourceEvent::Forbidden);
+            store.apply(&build_watch_source(kind), SourceEvent::Forbidden);
         }
         store.end_initial_sync(None, &|_| BTreeSet::new());
-        assert_eq!(store.meta().sync_state, SyncState::Waiting);
+        assert_eq!(store.meta().sync_state, SyncState::AwaitingInitialLists);
     }
 
     #[test]
     fn the_cache_replaces_a_source_until_it_is_listed() {
         let mut cache = Objects::default();
-        let (name, old) = object("old", 1);
+        let (name, old) = build_object("old", 1);
         cache.insert(Kind::HttpRoute, name, old);
-        let mut store = store(&[Kind::HttpRoute, Kind::Gateway]);
-        store.apply(&source(Kind::Gateway), SourceEvent::Listed(Vec::new()));
+        let mut store = build_store(&[Kind::HttpRoute, Kind::Gateway]);
+        store.apply(
+            &build_watch_source(Kind::Gateway),
+            SourceEvent::Listed(Vec::new()),
+        );
         store.end_initial_sync(Some(&cache), &|_| BTreeSet::new());
         assert_eq!(
-            (names(&store), store.meta().sync_state),
-            (vec!["old".to_owned()], SyncState::Cached)
+            (stored_object_names(&store), store.meta().sync_state),
+            (vec!["old".to_owned()], SyncState::UsingCachedObjects)
         );
         assert!(!store.meta().is_up_to_date);
         store.apply(
-            &source(Kind::HttpRoute),
-            SourceEvent::Listed(vec![object("new", 2)]),
+            &build_watch_source(Kind::HttpRoute),
+            SourceEvent::Listed(vec![build_object("new", 2)]),
         );
         assert_eq!(
-            (names(&store), store.meta().sync_state),
+            (stored_object_names(&store), store.meta().sync_state),
             (vec!["new".to_owned()], SyncState::Synced)
         );
         assert!(store.meta().is_up_to_date);
@@ -479,11 +488,11 @@ mod tests {
 
     #[test]
     fn only_referenced_secrets_are_taken_from_a_cache() {
-        let (used, secret) = object("used", 1);
+        let (used, secret) = build_object("used", 1);
         let mut cache = Objects::default();
         cache.insert(Kind::Secret, used.clone(), secret.clone());
         cache.insert(Kind::Secret, Name::new("shop", "unused"), secret);
-        let mut store = store(&[Kind::Secret]);
+        let mut store = build_store(&[Kind::Secret]);
         store.end_initial_sync(Some(&cache), &|_| [(Kind::Secret, used.clone())].into());
         let known = store.snapshot();
         assert_eq!(
@@ -498,33 +507,36 @@ mod tests {
 
     #[test]
     fn a_lost_watch_or_permission_removes_nothing() {
-        let mut store = store(&[Kind::HttpRoute, Kind::Gateway]);
-        store.apply(&source(Kind::Gateway), SourceEvent::Listed(Vec::new()));
+        let mut store = build_store(&[Kind::HttpRoute, Kind::Gateway]);
         store.apply(
-            &source(Kind::HttpRoute),
-            SourceEvent::Listed(vec![object("a", 1)]),
+            &build_watch_source(Kind::Gateway),
+            SourceEvent::Listed(Vec::new()),
+        );
+        store.apply(
+            &build_watch_source(Kind::HttpRoute),
+            SourceEvent::Listed(vec![build_object("a", 1)]),
         );
         for kind in [Kind::HttpRoute, Kind::Gateway] {
             for change in [SourceEvent::Disconnected(String::new()), SourceEvent::Forbidden] {
-                store.apply(&source(kind), change);
+                store.apply(&build_watch_source(kind), change);
                 assert_eq!(
-                    (names(&store), store.meta().sync_state),
+                    (stored_object_names(&store), store.meta().sync_state),
                     (vec!["a".to_owned()], SyncState::Synced)
                 );
             }
         }
         assert!(!store.meta().is_up_to_date);
-        store.apply(&source(Kind::Gateway), SourceEvent::Watching);
+        store.apply(&build_watch_source(Kind::Gateway), SourceEvent::Watching);
         assert!(store.meta().is_up_to_date);
-        store.apply(&source(Kind::HttpRoute), SourceEvent::NotInstalled);
-        assert!(names(&store).is_empty());
+        store.apply(&build_watch_source(Kind::HttpRoute), SourceEvent::NotInstalled);
+        assert!(stored_object_names(&store).is_empty());
     }
 
     #[test]
     fn with_namespaces_the_services_of_weir_are_heard_of_too() {
         let is_listed = |namespaces: &[&str], kind| {
             let namespaces: Vec<_> = namespaces.iter().map(|name| (*name).to_owned()).collect();
-            let sources = WatchSource::all(&namespaces, "weir").into_iter();
+            let sources = WatchSource::all_for_namespaces(&namespaces, "weir").into_iter();
             let sources = sources.filter(|source| source.kind == kind);
             let namespaces = sources.map(|source| source.namespace.unwrap_or("all".to_owned()));
             namespaces.collect::<Vec<_>>()

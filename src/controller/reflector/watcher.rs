@@ -84,7 +84,7 @@ impl Watcher {
             metrics,
             events,
             rng: StdRng::from_os_rng(),
-            backoff: Backoff::new(timing.retry_min, timing.retry_max),
+            backoff: Backoff::new(timing.retry_min, timing.retry_delay_max),
             resource_version: None,
             last_error: None,
         }
@@ -94,7 +94,9 @@ impl Watcher {
     pub(crate) async fn run(mut self) {
         while !self.events.is_closed() {
             let outcome = match self.resource_version.clone() {
-                None if self.source.kind.is_loaded_by_reference() => self.fetch_version().await,
+                None if self.source.kind.is_loaded_only_if_referenced() => {
+                    self.fetch_resource_version().await
+                }
                 None => self.list().await,
                 Some(version) => self.watch(&version).await,
             };
@@ -124,7 +126,7 @@ impl Watcher {
                     continue;
                 }
                 Err(failure) if self.is_not_installed(&failure).await? => {
-                    self.send(SourceEvent::NotInstalled).await;
+                    self.send_event(SourceEvent::NotInstalled).await;
                     if self.last_error.replace(ErrorKind::NotFound) != Some(ErrorKind::NotFound) {
                         let objects = self.source.kind.resource().plural;
                         info!(
@@ -144,7 +146,7 @@ impl Watcher {
             params.continue_token = Some(page.metadata.r#continue);
         };
         self.resource_version = Some(version);
-        self.send(SourceEvent::Listed(objects)).await;
+        self.send_event(SourceEvent::Listed(objects)).await;
         if self.last_error == Some(ErrorKind::NotFound) {
             self.last_error = None;
             let objects = self.source.kind.resource().plural;
@@ -154,12 +156,12 @@ impl Watcher {
     }
 
     /// Gets the version to start a metadata watch from, without listing the objects. Referenced ones are fetched separately.
-    async fn fetch_version(&mut self) -> Result<Duration, RequestError> {
+    async fn fetch_resource_version(&mut self) -> Result<Duration, RequestError> {
         let params = ListParams::default().limit(1);
         let request = self.request_builder.list_metadata(&params)?;
         let page: ListPage = self.api.call(request).await?;
         self.resource_version = Some(page.metadata.resource_version);
-        self.send(SourceEvent::Listed(Vec::new())).await;
+        self.send_event(SourceEvent::Listed(Vec::new())).await;
         Ok(Duration::ZERO)
     }
 
@@ -170,13 +172,13 @@ impl Watcher {
             timeout: Some(self.rng.random_range(WATCH_TIMEOUT_SECONDS)),
             ..WatchParams::default()
         };
-        let request = if self.source.kind.is_loaded_by_reference() {
+        let request = if self.source.kind.is_loaded_only_if_referenced() {
             self.request_builder.watch_metadata(&params, version)?
         } else {
             self.request_builder.watch(&params, version)?
         };
         let mut has_events = false;
-        let outcome = match self.api.watch(request, self.timing.watch_timeout).await {
+        let outcome = match self.api.watch(request, self.timing.watch_idle_timeout).await {
             Ok(lines) => self.read_events(lines, &mut has_events).await,
             Err(failure) if failure.kind() == ErrorKind::Gone => Err(failure),
             Err(failure) => return Err(failure),
@@ -206,7 +208,7 @@ impl Watcher {
         mut lines: WatchLines,
         has_events: &mut bool,
     ) -> Result<(), RequestError> {
-        self.send(SourceEvent::Watching).await;
+        self.send_event(SourceEvent::Watching).await;
         while let Some(line) = lines.next().await? {
             let event = serde_json::from_slice(&line).map_err(|error| RequestError::malformed(&error))?;
             self.handle_event(event).await?;
@@ -230,9 +232,11 @@ impl Watcher {
         if event.r#type != "BOOKMARK"
             && let Some((name, object)) = normalize(self.source.kind, event.object)
         {
-            self.send(match event.r#type.as_str() {
+            self.send_event(match event.r#type.as_str() {
                 "DELETED" => SourceEvent::Deleted(name),
-                _ if self.source.kind.is_loaded_by_reference() => SourceEvent::Modified(name),
+                _ if self.source.kind.is_loaded_only_if_referenced() => {
+                    SourceEvent::ReferencedObjectChanged(name)
+                }
                 _ => SourceEvent::Applied(name, object),
             })
             .await;
@@ -258,12 +262,15 @@ impl Watcher {
             return Ok(false);
         }
         let group_version = api_version(self.source.kind);
-        let groups: ApiGroupList = self.api.call(get("/apis")).await?;
+        let groups: ApiGroupList = self.api.call(build_get_request("/apis")).await?;
         let mut versions = groups.groups.into_iter().flat_map(|group| group.versions);
         if !versions.any(|version| version.group_version == group_version) {
             return Ok(true);
         }
-        let list: ApiResourceList = self.api.call(get(&format!("/apis/{group_version}"))).await?;
+        let list: ApiResourceList = self
+            .api
+            .call(build_get_request(&format!("/apis/{group_version}")))
+            .await?;
         Ok(list.resources.iter().all(|list| list.name != resource.plural))
     }
 
@@ -273,9 +280,9 @@ impl Watcher {
         self.metrics
             .record_error(self.source.kind.resource().plural, kind);
         if self.last_error.replace(kind) != Some(kind) {
-            self.log(kind, failure);
+            self.log_error(kind, failure);
         }
-        self.send(match kind {
+        self.send_event(match kind {
             ErrorKind::Forbidden | ErrorKind::Unauthorized => SourceEvent::Forbidden,
             _ => SourceEvent::Disconnected(failure.to_string()),
         })
@@ -289,7 +296,7 @@ impl Watcher {
     }
 
     /// Logs errors that are specific to this source. The publisher logs API server outages.
-    fn log(&self, kind: ErrorKind, failure: &RequestError) {
+    fn log_error(&self, kind: ErrorKind, failure: &RequestError) {
         let objects = self.source.kind.resource().plural;
         let namespace = self.source.namespace.as_deref();
         match kind {
@@ -310,13 +317,13 @@ impl Watcher {
         }
     }
 
-    async fn send(&self, change: SourceEvent) {
+    async fn send_event(&self, change: SourceEvent) {
         // Without a receiver the loop ends.
         let _ = self.events.send((self.source.clone(), change)).await;
     }
 }
 
-fn get(path: &str) -> http::Request<Vec<u8>> {
+fn build_get_request(path: &str) -> http::Request<Vec<u8>> {
     let mut request = http::Request::new(Vec::new());
     *request.uri_mut() = path.parse().expect("groups and versions are plain text");
     request

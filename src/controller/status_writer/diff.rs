@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use weir_kubernetes::{Event, Kind, Manifest, Name, Objects, Status, Translation};
+use weir_kubernetes::{Event, Kind, Manifest, Name, Objects, StatusUpdate, Translation};
 
 use crate::reflector::{checksum_of, name};
 
@@ -15,15 +15,15 @@ const CHECKSUM_ANNOTATION: &str = "weir-gateway.github.io/made-of";
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Write {
     /// Updates the status of an object.
-    Status(Status),
+    Status(StatusUpdate),
     /// Creates or updates a Service. Has the resource version of the existing one, if any.
-    Service {
+    ApplyService {
         name: Name,
         service: Value,
         base_version: Option<String>,
     },
     /// Deletes a Service, if its UID and resource version still match.
-    Delete {
+    DeleteService {
         name: Name,
         uid: Option<String>,
         base_version: Option<String>,
@@ -37,7 +37,7 @@ impl Write {
     pub(crate) fn target(&self) -> (Kind, &Name) {
         match self {
             Self::Status(status) => (status.kind, &status.name),
-            Self::Service { name, .. } | Self::Delete { name, .. } => (Kind::Service, name),
+            Self::ApplyService { name, .. } | Self::DeleteService { name, .. } => (Kind::Service, name),
             Self::Event(event) => (event.kind, &event.name),
         }
     }
@@ -46,7 +46,9 @@ impl Write {
     pub(crate) fn base_version(&self) -> Option<&str> {
         match self {
             Self::Status(status) => Some(&status.resource_version),
-            Self::Service { base_version, .. } | Self::Delete { base_version, .. } => base_version.as_deref(),
+            Self::ApplyService { base_version, .. } | Self::DeleteService { base_version, .. } => {
+                base_version.as_deref()
+            }
             Self::Event(_) => None,
         }
     }
@@ -58,18 +60,18 @@ pub(crate) struct ServiceOwnership {
     pub(crate) namespace: String,
     pub(crate) labels: BTreeMap<String, String>,
     /// The name of the Service that owns them.
-    pub(crate) owner: String,
+    pub(crate) owner_service_name: String,
 }
 
 impl ServiceOwnership {
     /// The `ownerReferences` of Weir's Services; `None` if the owner does not exist or is being deleted.
     pub(crate) fn owner_references(&self, objects: &Objects) -> Option<Value> {
-        let name = Name::new(&*self.namespace, &*self.owner);
+        let name = Name::new(&*self.namespace, &*self.owner_service_name);
         let owner = objects.get(Kind::Service, &name)?.to_value();
         let metadata = &owner["metadata"];
         let is_live = metadata["deletionTimestamp"].is_null();
         let uid = metadata["uid"].as_str().filter(|_| is_live)?;
-        Some(json!([{"apiVersion": "v1", "kind": "Service", "name": self.owner, "uid": uid}]))
+        Some(json!([{"apiVersion": "v1", "kind": "Service", "name": self.owner_service_name, "uid": uid}]))
     }
     fn owns(&self, name: &Name, service: &Value) -> bool {
         let labels = &service["metadata"]["labels"];
@@ -84,7 +86,7 @@ pub(crate) fn status_writes<'a>(
     desired: &'a Translation,
     objects: &'a Objects,
 ) -> impl Iterator<Item = Write> + 'a {
-    let differs = |status: &&Status| {
+    let differs = |status: &&StatusUpdate| {
         objects.get(status.kind, &status.name).is_some_and(|object| {
             object.version() == Some(&status.resource_version) && *object.status() != status.status
         })
@@ -95,7 +97,7 @@ pub(crate) fn status_writes<'a>(
 
 /// Returns the writes for Services that are missing or differ from `desired`. A Service of the same name that Weir does not
 /// manage is left alone, and passed to `on_conflict`.
-pub(crate) fn services(
+pub(crate) fn service_writes(
     desired: &Translation,
     objects: &Objects,
     ownership: &ServiceOwnership,
@@ -103,7 +105,7 @@ pub(crate) fn services(
 ) -> Vec<Write> {
     let mut writes = Vec::new();
     let owner = ownership.owner_references(objects);
-    for service in &desired.services {
+    for service in &desired.gateway_services {
         let mut service = service.clone();
         if let Some(owner) = &owner {
             service["metadata"]["ownerReferences"] = owner.clone();
@@ -125,7 +127,7 @@ pub(crate) fn services(
         (service["apiVersion"], service["kind"]) = (json!("v1"), json!("Service"));
         service["metadata"]["annotations"][CHECKSUM_ANNOTATION] = json!(checksum);
         let base_version = current.and_then(Manifest::version).map(str::to_owned);
-        writes.push(Write::Service {
+        writes.push(Write::ApplyService {
             name,
             service,
             base_version,
@@ -135,13 +137,17 @@ pub(crate) fn services(
 }
 
 /// Returns the deletions of Weir's Services that are not in `desired`.
-pub(crate) fn unused(desired: &Translation, objects: &Objects, ownership: &ServiceOwnership) -> Vec<Write> {
-    let wanted: BTreeSet<Name> = desired.services.iter().filter_map(name).collect();
+pub(crate) fn unused_service_deletions(
+    desired: &Translation,
+    objects: &Objects,
+    ownership: &ServiceOwnership,
+) -> Vec<Write> {
+    let wanted: BTreeSet<Name> = desired.gateway_services.iter().filter_map(name).collect();
     let services = objects.iter(Kind::Service);
     let unused = services.filter(|(name, _)| name.namespace == ownership.namespace && !wanted.contains(name));
     unused
         .filter(|(name, service)| ownership.owns(name, &service.to_value()))
-        .map(|(name, service)| Write::Delete {
+        .map(|(name, service)| Write::DeleteService {
             name: name.clone(),
             uid: service.to_value()["metadata"]["uid"].as_str().map(str::to_owned),
             base_version: service.version().map(str::to_owned),
@@ -172,29 +178,29 @@ mod tests {
 
     use super::*;
 
-    fn ownership() -> ServiceOwnership {
+    fn build_ownership() -> ServiceOwnership {
         ServiceOwnership {
             namespace: "weir".to_owned(),
             labels: [("of".to_owned(), "weir".to_owned())].into(),
-            owner: "weir-peers".to_owned(),
+            owner_service_name: "weir-peers".to_owned(),
         }
     }
 
-    fn service(name: &str) -> Value {
+    fn build_service(name: &str) -> Value {
         json!({
             "metadata": {"namespace": "weir", "name": name, "labels": {"of": "weir"}},
             "spec": {"ports": [{"port": 80}, {"port": 443}], "selector": {"app": "weir"}, "externalIPs": []},
         })
     }
 
-    fn desired(services: Vec<Value>) -> Translation {
+    fn translation_with_services(services: Vec<Value>) -> Translation {
         Translation {
-            services,
+            gateway_services: services,
             ..Translation::default()
         }
     }
 
-    fn objects(services: impl IntoIterator<Item = Value>) -> Objects {
+    fn objects_with_services(services: impl IntoIterator<Item = Value>) -> Objects {
         let mut objects = Objects::default();
         for service in services {
             objects.insert(Kind::Service, name(&service).unwrap(), service.into());
@@ -203,9 +209,9 @@ mod tests {
     }
 
     /// Returns the Service in `desired` as the API server would store it.
-    fn stored(desired: &Translation) -> Value {
-        let writes = services(desired, &Objects::default(), &ownership(), |_| {});
-        let [Write::Service { service, .. }] = &writes[..] else {
+    fn service_as_stored(desired: &Translation) -> Value {
+        let writes = service_writes(desired, &Objects::default(), &build_ownership(), |_| {});
+        let [Write::ApplyService { service, .. }] = &writes[..] else {
             panic!("{writes:?}");
         };
         let mut service = service.clone();
@@ -219,34 +225,37 @@ mod tests {
 
     #[test]
     fn a_service_is_written_where_it_lacks_something_or_has_what_is_not_asked_for_any_more() {
-        let answer_now = desired(vec![service("a")]);
-        let current = stored(&answer_now);
+        let answer_now = translation_with_services(vec![build_service("a")]);
+        let current = service_as_stored(&answer_now);
         let due = |desired: &Translation, current: &Value| {
-            services(desired, &objects([current.clone()]), &ownership(), |_| {
-                panic!("it is Weir's")
-            })
+            service_writes(
+                desired,
+                &objects_with_services([current.clone()]),
+                &build_ownership(),
+                |_| panic!("it is Weir's"),
+            )
             .len()
         };
         assert_eq!(due(&answer_now, &current), 0);
         let mut edited = current.clone();
         edited["spec"]["selector"]["app"] = json!("other");
         assert_eq!(due(&answer_now, &edited), 1);
-        let mut less = service("a");
+        let mut less = build_service("a");
         less["spec"].as_object_mut().unwrap().remove("selector");
-        assert_eq!(due(&desired(vec![less]), &current), 1);
+        assert_eq!(due(&translation_with_services(vec![less]), &current), 1);
     }
 
     #[test]
     fn an_existing_service_gets_the_installation_as_its_owner() {
-        let desired = desired(vec![service("a")]);
+        let desired = translation_with_services(vec![build_service("a")]);
         let peers = json!({"metadata": {"namespace": "weir", "name": "weir-peers", "uid": "u"}});
-        let writes = services(
+        let writes = service_writes(
             &desired,
-            &objects([stored(&desired), peers]),
-            &ownership(),
+            &objects_with_services([service_as_stored(&desired), peers]),
+            &build_ownership(),
             |_| {},
         );
-        let [Write::Service { service, .. }] = &writes[..] else {
+        let [Write::ApplyService { service, .. }] = &writes[..] else {
             panic!("{writes:?}");
         };
         assert_eq!(service["metadata"]["ownerReferences"][0]["uid"], "u");
@@ -254,35 +263,53 @@ mod tests {
 
     #[test]
     fn a_service_of_others_is_neither_changed_nor_removed() {
-        let mut theirs = service("a");
+        let mut theirs = build_service("a");
         theirs["metadata"]["labels"] = json!({"of": "others"});
-        let mut elsewhere = service("b");
+        let mut elsewhere = build_service("b");
         elsewhere["metadata"]["namespace"] = json!("shop");
-        let current = objects([theirs, elsewhere]);
+        let current = objects_with_services([theirs, elsewhere]);
         let mut on_conflict = Vec::new();
-        let writes = services(&desired(vec![service("a")]), &current, &ownership(), |name| {
-            on_conflict.push(name.clone());
-        });
+        let writes = service_writes(
+            &translation_with_services(vec![build_service("a")]),
+            &current,
+            &build_ownership(),
+            |name| {
+                on_conflict.push(name.clone());
+            },
+        );
         assert_eq!((writes, on_conflict), (vec![], vec![Name::new("weir", "a")]));
-        assert_eq!(unused(&Translation::default(), &current, &ownership()), []);
+        assert_eq!(
+            unused_service_deletions(&Translation::default(), &current, &build_ownership()),
+            []
+        );
         // Without labels, all would be Weir's.
         let all = ServiceOwnership {
             labels: BTreeMap::new(),
-            ..ownership()
+            ..build_ownership()
         };
-        assert_eq!(unused(&Translation::default(), &current, &all), []);
+        assert_eq!(
+            unused_service_deletions(&Translation::default(), &current, &all),
+            []
+        );
     }
 
     #[test]
     fn services_that_nothing_asks_for_are_to_go_as_they_are_known() {
-        let current = objects([stored(&desired(vec![service("a")])), service("b")]);
-        let removal = Write::Delete {
+        let current = objects_with_services([
+            service_as_stored(&translation_with_services(vec![build_service("a")])),
+            build_service("b"),
+        ]);
+        let removal = Write::DeleteService {
             name: Name::new("weir", "a"),
             uid: None,
             base_version: Some("7".to_owned()),
         };
         assert_eq!(
-            unused(&desired(vec![service("b")]), &current, &ownership()),
+            unused_service_deletions(
+                &translation_with_services(vec![build_service("b")]),
+                &current,
+                &build_ownership()
+            ),
             [removal]
         );
     }
@@ -293,7 +320,7 @@ mod tests {
         let route = json!({"metadata": {"resourceVersion": "7"}, "status": {"parents": []}});
         objects.insert(Kind::HttpRoute, Name::new("shop", "a"), route.into());
         let due = |name: &str, version: &str, status: Value| {
-            let status = Status {
+            let status = StatusUpdate {
                 kind: Kind::HttpRoute,
                 name: Name::new("shop", name),
                 resource_version: version.to_owned(),

@@ -32,7 +32,7 @@ const CONCURRENT_WRITES: usize = 4;
 
 /// The maximum lengths of an Event's message and reporting instance (`events.k8s.io/v1`).
 const EVENT_NOTE_CHARS_MAX: usize = 1_000;
-const REPORTER_CHARS_MAX: usize = 128;
+const REPORTING_INSTANCE_CHARS_MAX: usize = 128;
 
 /// The maximum number of writes to one object between two resyncs. Only a conflict with another controller causes this many.
 const WRITES_PER_OBJECT_MAX: u32 = 30;
@@ -50,7 +50,7 @@ pub(crate) struct StatusWriter {
     pub(crate) timing: Timing,
     pub(crate) metrics: Arc<ApiserverMetrics>,
     pub(crate) snapshots: watch::Receiver<Arc<Snapshot>>,
-    pub(crate) results: watch::Receiver<ReconcileResult>,
+    pub(crate) reconcile_results: watch::Receiver<ReconcileResult>,
     pub(crate) lease_until: watch::Receiver<LeaderDeadline>,
     pub(crate) history: WriteHistory,
     /// The name of this node in the `reportingInstance` of Events.
@@ -64,9 +64,9 @@ pub(crate) struct WriteHistory {
     /// While the store has that version, the watch has not delivered the result yet.
     writes_by_object: BTreeMap<(Kind, Name), (u32, Option<String>)>,
     /// The time since which each Service has been unused.
-    unused_since: BTreeMap<Name, Instant>,
+    services_unused_since: BTreeMap<Name, Instant>,
     /// Whether the owner of the Services has existed.
-    has_seen_owner: bool,
+    has_seen_owner_service: bool,
     /// The time at which each Event was sent, by Event name.
     sent_events: BTreeMap<String, Instant>,
     /// The errors that were logged and have not cleared since.
@@ -77,12 +77,12 @@ impl StatusWriter {
     /// Runs until the reconciler stops sending results.
     pub(crate) async fn run(mut self) {
         let mut rng = StdRng::from_os_rng();
-        let mut backoff = Backoff::new(self.timing.retry_min, self.timing.retry_max);
+        let mut backoff = Backoff::new(self.timing.retry_min, self.timing.retry_delay_max);
         let mut resync = interval(self.timing.resync_interval);
         resync.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let owner = self.ownership.owner_references(&self.snapshots.borrow().objects);
-            self.history.has_seen_owner |= owner.is_some();
+            self.history.has_seen_owner_service |= owner.is_some();
             let has_lease = self.has_lease();
             let retry = if has_lease && !self.write_all().await {
                 Some(backoff.next_delay(&mut rng))
@@ -91,7 +91,7 @@ impl StatusWriter {
                 None
             };
             tokio::select! {
-                changed = self.results.changed() => if changed.is_err() { return },
+                changed = self.reconcile_results.changed() => if changed.is_err() { return },
                 () = wait_for_lease(&mut self.lease_until), if !has_lease => {}
                 _ = resync.tick() => self.history.writes_by_object.clear(),
                 () = sleep(retry.unwrap_or_default()), if retry.is_some() => {}
@@ -106,7 +106,7 @@ impl StatusWriter {
     /// Sends all pending writes. Returns `false` if any failed with a transient error.
     async fn write_all(&mut self) -> bool {
         let snapshot = Arc::clone(&self.snapshots.borrow_and_update());
-        let result = self.results.borrow_and_update().clone();
+        let result = self.reconcile_results.borrow_and_update().clone();
         let writes = self.pending_writes(&snapshot, &result, now());
         let this = &*self;
         let attempts = stream::iter(writes).map(|write| async {
@@ -116,7 +116,7 @@ impl StatusWriter {
         let outcomes: Vec<_> = attempts.buffer_unordered(CONCURRENT_WRITES).collect().await;
         let mut is_done = true;
         for (write, outcome) in outcomes {
-            is_done &= self.handle_result(&write, outcome);
+            is_done &= self.record_write_result(&write, outcome);
         }
         is_done
     }
@@ -128,12 +128,12 @@ impl StatusWriter {
         if snapshot.meta.sync_state == SyncState::Synced {
             writes.extend(diff::status_writes(desired, objects));
         }
-        let since = std::mem::take(&mut self.history.unused_since);
+        let since = std::mem::take(&mut self.history.services_unused_since);
         // During an uninstall the pods outlive the owner. A Service that they wrote then would have none, and be left behind.
         let is_uninstalling =
-            self.history.has_seen_owner && self.ownership.owner_references(objects).is_none();
-        if snapshot.meta.is_up_to_date && result.is_up_to_date && !is_uninstalling {
-            writes.extend(diff::services(desired, objects, &self.ownership, |service| {
+            self.history.has_seen_owner_service && self.ownership.owner_references(objects).is_none();
+        if snapshot.meta.is_up_to_date && result.is_from_current_objects && !is_uninstalling {
+            writes.extend(diff::service_writes(desired, objects, &self.ownership, |service| {
                 if self.history.logged_errors.insert((Kind::Service, ErrorKind::Conflict)) {
                     warn!(
                         %service,
@@ -141,10 +141,10 @@ impl StatusWriter {
                     );
                 }
             }));
-            for removal in diff::unused(desired, objects, &self.ownership) {
+            for removal in diff::unused_service_deletions(desired, objects, &self.ownership) {
                 let (_, name) = removal.target();
                 let since = since.get(name).copied().unwrap_or(now);
-                self.history.unused_since.insert(name.clone(), since);
+                self.history.services_unused_since.insert(name.clone(), since);
                 if now.duration_since(since) >= self.timing.service_delete_delay {
                     writes.push(removal);
                 }
@@ -172,7 +172,7 @@ impl StatusWriter {
             return None;
         }
         let response = async {
-            let request = request(write, &self.reporting_instance)?;
+            let request = build_write_request(write, &self.reporting_instance)?;
             self.api.call::<Value>(request).await
         };
         // The write must finish before another node can become leader.
@@ -181,7 +181,7 @@ impl StatusWriter {
         Some(response.unwrap_or(Err(RequestError::Timeout(limit))).map(drop))
     }
 
-    fn handle_event_result(&mut self, event: &Event, outcome: Result<(), RequestError>) -> bool {
+    fn record_event_result(&mut self, event: &Event, outcome: Result<(), RequestError>) -> bool {
         if let Err(failure) = outcome {
             let error = failure.kind();
             if error.is_transient() {
@@ -202,18 +202,18 @@ impl StatusWriter {
     }
 
     /// Records the result of a write. Returns `false` if it failed with a transient error.
-    fn handle_result(&mut self, write: &Write, outcome: Option<Result<(), RequestError>>) -> bool {
+    fn record_write_result(&mut self, write: &Write, outcome: Option<Result<(), RequestError>>) -> bool {
         let (kind, name) = write.target();
         let Some(outcome) = outcome else { return true };
         if let Write::Event(event) = write {
-            return self.handle_event_result(event, outcome);
+            return self.record_event_result(event, outcome);
         }
         let Err(failure) = outcome else {
             match write {
                 Write::Status(_) => self.metrics.record_status_write(),
-                Write::Service { .. } => info!(service = %name, "applied Gateway Service"),
+                Write::ApplyService { .. } => info!(service = %name, "applied Gateway Service"),
                 Write::Event(_) => {}
-                Write::Delete { .. } => info!(service = %name, "deleted unused Gateway Service"),
+                Write::DeleteService { .. } => info!(service = %name, "deleted unused Gateway Service"),
             }
             if kind == Kind::Service {
                 self.metrics.record_service_write();
@@ -300,7 +300,7 @@ fn event_request(event: &Event, reporter: &str) -> Request<Vec<u8>> {
         "metadata": {"namespace": namespace, "name": event_name(event)},
         "eventTime": timestamp(),
         "reportingController": "weir-gateway.github.io/gateway",
-        "reportingInstance": reporter.chars().take(REPORTER_CHARS_MAX).collect::<String>(),
+        "reportingInstance": reporter.chars().take(REPORTING_INSTANCE_CHARS_MAX).collect::<String>(),
         "action": "Reconcile",
         "reason": event.reason,
         "type": "Warning",
@@ -319,7 +319,7 @@ fn event_request(event: &Event, reporter: &str) -> Request<Vec<u8>> {
         .expect("names of objects stand in addresses")
 }
 
-fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestError> {
+fn build_write_request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestError> {
     let (kind, name) = write.target();
     let namespace = kind.resource().is_namespaced.then_some(name.namespace.as_str());
     let requests = requests(kind, namespace);
@@ -336,10 +336,10 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestErr
             requests.patch_subresource("status", &name.name, &params, &Patch::Json::<()>(patch))?
         }
         // Server-side apply creates a missing Service, and removes fields that are no longer desired.
-        Write::Service { service, .. } => {
+        Write::ApplyService { service, .. } => {
             requests.patch(&name.name, &params.force(), &Patch::Apply(service))?
         }
-        Write::Delete {
+        Write::DeleteService {
             uid, base_version, ..
         } => {
             let preconditions = Preconditions {

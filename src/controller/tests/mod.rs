@@ -23,13 +23,13 @@ use crate::reflector::SyncState;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timings that are short enough for fast tests, and long enough for a busy machine.
-const TIMING: Timing = Timing {
-    batch_delay: Duration::from_millis(1),
+const FAST_TEST_TIMING: Timing = Timing {
+    change_batch_delay: Duration::from_millis(1),
     status_batch_delay: Duration::from_millis(20),
-    sync_timeout: WAIT_TIMEOUT,
-    watch_timeout: Duration::from_secs(2),
+    initial_sync_timeout: WAIT_TIMEOUT,
+    watch_idle_timeout: Duration::from_secs(2),
     retry_min: Duration::from_millis(5),
-    retry_max: Duration::from_millis(50),
+    retry_delay_max: Duration::from_millis(50),
     crd_poll_interval: Duration::from_millis(50),
     lease_duration: Duration::from_secs(3),
     renew_interval: Duration::from_millis(300),
@@ -59,7 +59,7 @@ impl Node {
             sender.send_replace(objects);
             answer
         };
-        let handle = start_controller(options, references, on_objects).unwrap();
+        let handle = start_controller(options, referenced_secrets, on_objects).unwrap();
         Self {
             handle,
             objects: seen,
@@ -70,7 +70,7 @@ impl Node {
         *self.handle.sync_state().borrow()
     }
 
-    fn names(&self, kind: Kind) -> Vec<String> {
+    fn object_names(&self, kind: Kind) -> Vec<String> {
         self.objects
             .borrow()
             .iter(kind)
@@ -99,7 +99,7 @@ fn api_name(name: &Name) -> ApiName {
 }
 
 /// The Secrets that tests use. A Gateway also refers to the Secret with its own name.
-fn references(objects: &Objects) -> BTreeSet<(Kind, Name)> {
+fn referenced_secrets(objects: &Objects) -> BTreeSet<(Kind, Name)> {
     let numbered = (0..20).map(|number| format!("object-{number}"));
     let names = numbered.chain(["tls", "release", "last"].map(str::to_owned));
     let of_gateways = objects.iter(Kind::Gateway).map(|(name, _)| name.clone());
@@ -117,17 +117,17 @@ async fn wait_until(description: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Returns the options for a node in the namespace `weir` that connects to `server`.
-async fn options(server: &Server) -> Options {
+async fn controller_options(server: &Server) -> Options {
     let cluster = json!({"server": format!("http://{}", server.address)});
     let folder = tempfile::tempdir().unwrap();
     let client_config = client_config(folder.path(), &cluster, &json!({})).await;
     Options {
         namespace: client_config.namespace().to_owned(),
         access: client_config,
-        namespaces: Vec::new(),
+        watched_namespaces: Vec::new(),
         leader: None,
         cache_file: None,
-        timing: TIMING,
+        timing: FAST_TEST_TIMING,
     }
 }
 
@@ -147,13 +147,13 @@ async fn client_config(folder: &Path, cluster: &Value, user: &Value) -> ClientCo
 }
 
 /// Adds objects of several kinds to `server`.
-fn populate(server: &Server) {
-    server.put("Namespace", "", "shop", json!({}));
-    server.put("GatewayClass", "", "weir", json!({"spec": {}}));
-    server.put("Gateway", "shop", "web", json!({"spec": {"listeners": []}}));
-    server.put("Service", "shop", "cart", json!({"spec": {"ports": []}}));
-    server.put("Secret", "shop", "tls", json!({"type": "kubernetes.io/tls"}));
+fn put_sample_objects(server: &Server) {
+    server.put_object("Namespace", "", "shop", json!({}));
+    server.put_object("GatewayClass", "", "weir", json!({"spec": {}}));
+    server.put_object("Gateway", "shop", "web", json!({"spec": {"listeners": []}}));
+    server.put_object("Service", "shop", "cart", json!({"spec": {"ports": []}}));
+    server.put_object("Secret", "shop", "tls", json!({"type": "kubernetes.io/tls"}));
     for route in ["a", "b"] {
-        server.put("HTTPRoute", "shop", route, json!({"spec": {"change": 0}}));
+        server.put_object("HTTPRoute", "shop", route, json!({"spec": {"change": 0}}));
     }
 }

@@ -20,30 +20,30 @@ use crate::client::request::{ApiClient, requests};
 #[tokio::test]
 async fn lists_come_in_pages_and_changes_after_them() {
     let server = Server::start().await;
-    populate(&server);
+    put_sample_objects(&server);
     for route in 0..600 {
-        server.put(
+        server.put_object(
             "HTTPRoute",
             "shop",
             &format!("route-{route}"),
             json!({"spec": {"change": 0}}),
         );
     }
-    let node = Node::start(options(&server).await);
+    let node = Node::start(controller_options(&server).await);
     node.wait_for_sync(&server).await;
-    let pages = server.calls();
+    let pages = server.recorded_calls();
     let pages = pages
         .iter()
-        .filter(|call| call.plural == "httproutes" && call.query.contains_key("continue"));
+        .filter(|call| call.resource_plural == "httproutes" && call.query.contains_key("continue"));
     assert_eq!(pages.count(), 2);
-    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
+    server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     server.delete("HTTPRoute", &ApiName::new("shop", "b"));
-    server.put("HTTPRoute", "shop", "new", json!({"spec": {"change": 1}}));
+    server.put_object("HTTPRoute", "shop", "new", json!({"spec": {"change": 1}}));
     node.wait_for_sync(&server).await;
-    let lists = server.calls();
+    let lists = server.recorded_calls();
     let lists = lists
         .iter()
-        .filter(|call| call.plural == "httproutes" && call.query.contains_key("limit"));
+        .filter(|call| call.resource_plural == "httproutes" && call.query.contains_key("limit"));
     assert_eq!(lists.count(), 3, "changes come by the watch");
 }
 
@@ -51,28 +51,28 @@ async fn lists_come_in_pages_and_changes_after_them() {
 async fn an_expired_paginated_list_is_repeated_without_pages() {
     let server = Server::start().await;
     for route in 0..300 {
-        server.put("HTTPRoute", "shop", &format!("route-{route}"), json!({}));
+        server.put_object("HTTPRoute", "shop", &format!("route-{route}"), json!({}));
     }
-    server.set_fault("HTTPRoute", Fault::ExpiredPages);
-    let node = Node::start(options(&server).await);
+    server.set_fault("HTTPRoute", Fault::ExpiredContinueToken);
+    let node = Node::start(controller_options(&server).await);
     node.wait_for_sync(&server).await;
-    assert!(server.fault_count("HTTPRoute") > 0);
+    assert!(server.triggered_fault_count("HTTPRoute") > 0);
 }
 
 #[tokio::test]
 async fn no_change_is_missed_by_a_watch_that_ends_breaks_or_falls_silent() {
     for fault in [Fault::TruncatedWatch, Fault::SingleEventWatch, Fault::SilentWatch] {
         let server = Server::start().await;
-        populate(&server);
-        let node = Node::start(options(&server).await);
+        put_sample_objects(&server);
+        let node = Node::start(controller_options(&server).await);
         node.wait_for_sync(&server).await;
         server.set_fault("HTTPRoute", fault);
         for change in 1..4 {
-            server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": change}}));
-            server.put("HTTPRoute", "shop", &format!("new-{change}"), json!({}));
-            let fired = server.fault_count("HTTPRoute");
+            server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": change}}));
+            server.put_object("HTTPRoute", "shop", &format!("new-{change}"), json!({}));
+            let fired = server.triggered_fault_count("HTTPRoute");
             wait_until("the fault does something", || {
-                server.fault_count("HTTPRoute") > fired
+                server.triggered_fault_count("HTTPRoute") > fired
             })
             .await;
         }
@@ -86,55 +86,55 @@ async fn no_change_is_missed_by_a_watch_that_ends_breaks_or_falls_silent() {
 #[tokio::test]
 async fn versions_that_are_forgotten_lead_to_another_list() {
     let server = Server::start().await;
-    populate(&server);
-    let node = Node::start(options(&server).await);
+    put_sample_objects(&server);
+    let node = Node::start(controller_options(&server).await);
     node.wait_for_sync(&server).await;
     server.set_down(true);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
-    server.put("HTTPRoute", "shop", "new", json!({}));
-    server.compact();
+    server.put_object("HTTPRoute", "shop", "new", json!({}));
+    server.compact_event_history();
     server.set_down(false);
     node.wait_for_sync(&server).await;
-    assert!(server.fault_count("HTTPRoute") > 0);
+    assert!(server.triggered_fault_count("HTTPRoute") > 0);
 }
 
 #[tokio::test]
 async fn a_node_waits_for_required_kinds_and_does_without_the_others() {
     let server = Server::start().await;
-    populate(&server);
+    put_sample_objects(&server);
     server.set_fault("Secret", Fault::Status(403));
     server.set_fault("Ingress", Fault::Status(403));
     server.set_fault("KongPlugin", Fault::Forbidden);
-    let mut options = options(&server).await;
-    options.timing.sync_timeout = Duration::from_millis(100);
+    let mut options = controller_options(&server).await;
+    options.timing.initial_sync_timeout = Duration::from_millis(100);
     let node = Node::start(options);
     wait_until("Secrets are refused for longer than the node's patience", || {
-        server.fault_count("Secret") > 10 && node.handle.metrics().forbidden_kinds() == ["secrets"]
+        server.triggered_fault_count("Secret") > 10 && node.handle.metrics().forbidden_kinds() == ["secrets"]
     })
     .await;
-    assert_eq!(node.sync_state(), SyncState::Waiting);
+    assert_eq!(node.sync_state(), SyncState::AwaitingInitialLists);
     server.set_fault("Secret", None);
     node.wait_for_sync(&server).await;
     // A right that is lost again takes nothing away.
     server.set_fault("Secret", Fault::Status(403));
     server.set_down(true);
     server.set_down(false);
-    let fired = server.fault_count("Secret");
+    let fired = server.triggered_fault_count("Secret");
     wait_until("Secrets are refused again", || {
-        server.fault_count("Secret") > fired + 2
+        server.triggered_fault_count("Secret") > fired + 2
     })
     .await;
-    assert_eq!(node.names(Kind::Secret), ["shop/tls"]);
+    assert_eq!(node.object_names(Kind::Secret), ["shop/tls"]);
 }
 
 #[tokio::test]
 async fn a_kind_that_the_cluster_does_not_know_is_looked_for_until_it_does() {
     let server = Server::start().await;
-    populate(&server);
-    server.set_fault("GRPCRoute", Fault::NotInstalled);
-    let node = Node::start(options(&server).await);
+    put_sample_objects(&server);
+    server.set_fault("GRPCRoute", Fault::CrdNotInstalled);
+    let node = Node::start(controller_options(&server).await);
     node.wait_for_sync(&server).await;
-    server.put("GRPCRoute", "shop", "calls", json!({}));
+    server.put_object("GRPCRoute", "shop", "calls", json!({}));
     server.set_fault("GRPCRoute", None);
     node.wait_for_sync(&server).await;
 }
@@ -142,14 +142,17 @@ async fn a_kind_that_the_cluster_does_not_know_is_looked_for_until_it_does() {
 #[tokio::test]
 async fn a_404_from_a_proxy_removes_nothing() {
     let server = Server::start().await;
-    populate(&server);
-    let node = Node::start(options(&server).await);
+    put_sample_objects(&server);
+    let node = Node::start(controller_options(&server).await);
     node.wait_for_sync(&server).await;
     server.set_fault("HTTPRoute", Fault::Status(404));
     server.set_down(true);
     server.set_down(false);
-    wait_until("routes are asked for", || server.fault_count("HTTPRoute") > 3).await;
-    assert_eq!(node.names(Kind::HttpRoute), ["shop/a", "shop/b"]);
+    wait_until("routes are asked for", || {
+        server.triggered_fault_count("HTTPRoute") > 3
+    })
+    .await;
+    assert_eq!(node.object_names(Kind::HttpRoute), ["shop/a", "shop/b"]);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     server.set_fault("HTTPRoute", None);
     node.wait_for_sync(&server).await;
@@ -158,9 +161,9 @@ async fn a_404_from_a_proxy_removes_nothing() {
 #[tokio::test]
 async fn throttled_requests_are_retried() {
     let server = Server::start().await;
-    populate(&server);
+    put_sample_objects(&server);
     server.set_fault("HTTPRoute", Fault::Throttled);
-    let options = options(&server).await;
+    let options = controller_options(&server).await;
     let request = requests(Kind::HttpRoute, None)
         .list(&ListParams::default())
         .unwrap();
@@ -169,7 +172,7 @@ async fn throttled_requests_are_retried() {
         .await;
     assert_eq!(answer.unwrap_err().retry_after(), Duration::from_secs(1));
     let node = Node::start(options);
-    wait_until("it is asked", || server.fault_count("HTTPRoute") > 0).await;
+    wait_until("it is asked", || server.triggered_fault_count("HTTPRoute") > 0).await;
     server.set_fault("HTTPRoute", None);
     node.wait_for_sync(&server).await;
 }
@@ -177,8 +180,8 @@ async fn throttled_requests_are_retried() {
 #[tokio::test]
 async fn an_api_server_that_is_away_empties_nothing() {
     let server = Server::start().await;
-    populate(&server);
-    let node = Node::start(options(&server).await);
+    put_sample_objects(&server);
+    let node = Node::start(controller_options(&server).await);
     node.wait_for_sync(&server).await;
     let before = node.objects.borrow().clone();
     server.set_down(true);
@@ -203,9 +206,9 @@ async fn an_api_server_that_is_away_empties_nothing() {
 #[tokio::test]
 async fn a_start_without_the_api_server_uses_the_cache() {
     let server = Server::start().await;
-    populate(&server);
+    put_sample_objects(&server);
     let folder = tempfile::tempdir().unwrap();
-    let mut options = options(&server).await;
+    let mut options = controller_options(&server).await;
     options.cache_file = Some(folder.path().join("objects"));
     let node = Node::start(options.clone());
     node.wait_for_sync(&server).await;
@@ -218,9 +221,12 @@ async fn a_start_without_the_api_server_uses_the_cache() {
     node.handle.stop().await;
 
     server.set_down(true);
-    options.timing.sync_timeout = Duration::from_millis(100);
+    options.timing.initial_sync_timeout = Duration::from_millis(100);
     let node = Node::start(options.clone());
-    wait_until("the copy is in use", || node.sync_state() == SyncState::Cached).await;
+    wait_until("the copy is in use", || {
+        node.sync_state() == SyncState::UsingCachedObjects
+    })
+    .await;
     assert_eq!(*node.objects.borrow(), before);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     server.set_down(false);
@@ -235,37 +241,37 @@ async fn a_start_without_the_api_server_uses_the_cache() {
         node.sync_state() == SyncState::Synced
     })
     .await;
-    assert_eq!(node.names(Kind::HttpRoute), ["shop/b"]);
+    assert_eq!(node.object_names(Kind::HttpRoute), ["shop/b"]);
 }
 
 #[tokio::test]
 async fn only_what_may_be_needed_is_asked_for() {
     let server = Server::start().await;
-    populate(&server);
-    server.put("Secret", "shop", "release", json!({"type": "helm.sh/release.v1"}));
-    server.put("HTTPRoute", "other", "c", json!({}));
-    server.put("Service", "weir", "own", json!({}));
-    server.put("Service", "other", "theirs", json!({}));
-    let mut options = options(&server).await;
-    options.namespaces = vec!["shop".to_owned()];
+    put_sample_objects(&server);
+    server.put_object("Secret", "shop", "release", json!({"type": "helm.sh/release.v1"}));
+    server.put_object("HTTPRoute", "other", "c", json!({}));
+    server.put_object("Service", "weir", "own", json!({}));
+    server.put_object("Service", "other", "theirs", json!({}));
+    let mut options = controller_options(&server).await;
+    options.watched_namespaces = vec!["shop".to_owned()];
     let node = Node::start(options);
     wait_until("the node knows all", || node.sync_state() == SyncState::Synced).await;
-    assert_eq!(node.names(Kind::Secret), ["shop/tls"]);
-    assert_eq!(node.names(Kind::HttpRoute), ["shop/a", "shop/b"]);
-    assert_eq!(node.names(Kind::Service), ["shop/cart", "weir/own"]);
-    assert_eq!(node.names(Kind::Namespace), ["shop"]);
-    server.put(
+    assert_eq!(node.object_names(Kind::Secret), ["shop/tls"]);
+    assert_eq!(node.object_names(Kind::HttpRoute), ["shop/a", "shop/b"]);
+    assert_eq!(node.object_names(Kind::Service), ["shop/cart", "weir/own"]);
+    assert_eq!(node.object_names(Kind::Namespace), ["shop"]);
+    server.put_object(
         "Secret",
         "shop",
         "release",
         json!({"type": "helm.sh/release.v1", "data": {}}),
     );
-    server.put("Secret", "shop", "last", json!({}));
+    server.put_object("Secret", "shop", "last", json!({}));
     wait_until("the last Secret is known", || {
-        node.names(Kind::Secret).contains(&"shop/last".to_owned())
+        node.object_names(Kind::Secret).contains(&"shop/last".to_owned())
     })
     .await;
-    assert_eq!(node.names(Kind::Secret), ["shop/last", "shop/tls"]);
+    assert_eq!(node.object_names(Kind::Secret), ["shop/last", "shop/tls"]);
 }
 
 #[tokio::test]
@@ -273,25 +279,25 @@ async fn secrets_are_loaded_together_with_the_first_reference_and_dropped_with_t
     let server = Server::start().await;
     for kind in [Kind::Secret, Kind::ConfigMap] {
         for name in ["unrelated", "web"] {
-            server.put(kind.resource().kind, "team", name, json!({"data": {"a": "1"}}));
+            server.put_object(kind.resource().kind, "team", name, json!({"data": {"a": "1"}}));
         }
     }
     let name = Name::new("team", "web");
     let (torn, was_torn) = watch::channel(false);
-    let node = Node::with_translation(options(&server).await, move |objects| {
+    let node = Node::with_translation(controller_options(&server).await, move |objects| {
         if objects.iter(Kind::Gateway).count() != objects.iter(Kind::Secret).count() {
             torn.send_replace(true);
         }
         Translation::default()
     });
     wait_until("the node is synced", || node.sync_state() == SyncState::Synced).await;
-    server.put("Gateway", "team", "web", json!({}));
+    server.put_object("Gateway", "team", "web", json!({}));
     wait_until("the Secret is loaded", || {
-        node.names(Kind::Secret) == ["team/web"]
+        node.object_names(Kind::Secret) == ["team/web"]
     })
     .await;
-    server.put("Secret", "team", "unrelated", json!({"data": {"a": "2"}}));
-    server.put("Secret", "team", "web", json!({"data": {"a": "2"}}));
+    server.put_object("Secret", "team", "unrelated", json!({"data": {"a": "2"}}));
+    server.put_object("Secret", "team", "web", json!({"data": {"a": "2"}}));
     wait_until("the Secret is updated", || {
         let seen = node.objects.borrow();
         seen.get(Kind::Secret, &name)
@@ -299,12 +305,15 @@ async fn secrets_are_loaded_together_with_the_first_reference_and_dropped_with_t
     })
     .await;
     server.delete("Gateway", &api_name(&name));
-    wait_until("the Secret is dropped", || node.names(Kind::Secret).is_empty()).await;
-    assert!(!*was_torn.borrow() && node.names(Kind::ConfigMap).is_empty());
+    wait_until("the Secret is dropped", || {
+        node.object_names(Kind::Secret).is_empty()
+    })
+    .await;
+    assert!(!*was_torn.borrow() && node.object_names(Kind::ConfigMap).is_empty());
     for call in server
-        .calls()
+        .recorded_calls()
         .iter()
-        .filter(|call| ["secrets", "configmaps"].contains(&&*call.plural))
+        .filter(|call| ["secrets", "configmaps"].contains(&&*call.resource_plural))
     {
         let selector = call.query.get("fieldSelector").map_or("", String::as_str);
         assert!(
@@ -330,8 +339,8 @@ async fn a_node_shows_its_token_to_a_server_whose_certificate_it_trusts() {
         .with_no_client_auth()
         .with_single_cert(vec![cert.der().clone()], private)
         .unwrap();
-    let server = Server::start_with(Some(TlsAcceptor::from(Arc::new(tls)))).await;
-    populate(&server);
+    let server = Server::start_with_tls(Some(TlsAcceptor::from(Arc::new(tls)))).await;
+    put_sample_objects(&server);
     let folder = tempfile::tempdir().unwrap();
     let token = folder.path().join("token");
     fs::write(&token, "secret").unwrap();
@@ -339,13 +348,13 @@ async fn a_node_shows_its_token_to_a_server_whose_certificate_it_trusts() {
         "server": format!("https://{}", server.address),
         "certificate-authority-data": BASE64_STANDARD.encode(cert.pem()),
     });
-    let mut options = options(&server).await;
+    let mut options = controller_options(&server).await;
     options.access = client_config(folder.path(), &cluster, &json!({"tokenFile": token})).await;
     let node = Node::start(options);
     node.wait_for_sync(&server).await;
     assert!(
         server
-            .calls()
+            .recorded_calls()
             .iter()
             .all(|call| call.authorization.as_deref() == Some("Bearer secret"))
     );
@@ -369,8 +378,8 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
     println!("seed {seed}");
     let rng = &mut StdRng::seed_from_u64(seed);
     let server = Server::start().await;
-    populate(&server);
-    let node = Node::start(options(&server).await);
+    put_sample_objects(&server);
+    let node = Node::start(controller_options(&server).await);
     let kinds = [Kind::HttpRoute, Kind::Gateway, Kind::Secret, Kind::EndpointSlice];
     let faults = [
         None,
@@ -380,13 +389,13 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
         Some(Fault::Status(410)),
         Some(Fault::TruncatedWatch),
         Some(Fault::SingleEventWatch),
-        Some(Fault::ExpiredPages),
+        Some(Fault::ExpiredContinueToken),
     ];
     for _ in 0..400 {
         let kind = *kinds.choose(rng).unwrap();
         let name = format!("object-{}", rng.random_range(0..20));
         match rng.random_range(0..20) {
-            0..10 => server.put(
+            0..10 => server.put_object(
                 kind.resource().kind,
                 "shop",
                 &name,
@@ -394,7 +403,7 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
             ),
             10..15 => server.delete(kind.resource().kind, &ApiName::new("shop", name)),
             15..18 => server.set_fault(kind.resource().kind, *faults.choose(rng).unwrap()),
-            18 => server.compact(),
+            18 => server.compact_event_history(),
             _ => server.set_down(rng.random()),
         }
         // So that faults come at any point of a request.

@@ -4,22 +4,22 @@ use std::collections::BTreeSet;
 
 use cluster_tests::api_server::ApiCall;
 use http::Method;
-use weir_kubernetes::{Event, Status};
+use weir_kubernetes::{Event, StatusUpdate};
 
 use super::*;
 
 /// The label of Weir's Services.
-const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "weir");
+const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "weir");
 
 async fn leader_options(server: &Server, node: &str) -> Options {
     Options {
         leader: Some(LeaderOptions {
             owner_service: "weir-peers".to_owned(),
-            lease: "weir".to_owned(),
+            lease_name: "weir".to_owned(),
             identity: node.to_owned(),
-            service_labels: [(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned())].into(),
+            service_labels: [(MANAGED_BY_LABEL.0.to_owned(), MANAGED_BY_LABEL.1.to_owned())].into(),
         }),
-        ..options(server).await
+        ..controller_options(server).await
     }
 }
 
@@ -33,7 +33,7 @@ fn translate(node: &str, objects: &Objects) -> Translation {
         let seen = &route["status"]["seen"];
         seen.is_null() || *seen != route["spec"]
     });
-    let statuses = routes.map(|(name, route)| Status {
+    let statuses = routes.map(|(name, route)| StatusUpdate {
         kind: Kind::HttpRoute,
         name: name.clone(),
         resource_version: route["metadata"]["resourceVersion"].as_str().unwrap().to_owned(),
@@ -41,13 +41,13 @@ fn translate(node: &str, objects: &Objects) -> Translation {
     });
     let services = json_objects(objects, Kind::Gateway).map(|(name, gateway)| {
         json!({
-            "metadata": {"namespace": "weir", "name": name.name, "labels": {MANAGED_BY.0: MANAGED_BY.1}},
+            "metadata": {"namespace": "weir", "name": name.name, "labels": {MANAGED_BY_LABEL.0: MANAGED_BY_LABEL.1}},
             "spec": {"type": "LoadBalancer", "ports": gateway["spec"]["ports"]},
         })
     });
     Translation {
         statuses: statuses.collect(),
-        services: services.collect(),
+        gateway_services: services.collect(),
         ..Translation::default()
     }
 }
@@ -55,12 +55,12 @@ fn translate(node: &str, objects: &Objects) -> Translation {
 #[tokio::test]
 async fn the_leader_creates_each_event_once() {
     let server = Server::start().await;
-    populate(&server);
+    put_sample_objects(&server);
     let telling = |objects: &Objects| {
         let events = json_objects(objects, Kind::HttpRoute).map(|(name, route)| Event {
             kind: Kind::HttpRoute,
             name: name.clone(),
-            uid: text(&route["metadata"]["uid"]),
+            uid: string_or_empty(&route["metadata"]["uid"]),
             reason: "BackendNotFound".to_owned(),
             message: format!("change {}", route["spec"]["change"]),
         });
@@ -77,7 +77,11 @@ async fn the_leader_creates_each_event_once() {
         let events = server.objects("events");
         let notes = events.iter().map(|(name, event)| {
             assert_eq!(name.namespace, "shop");
-            format!("{} {}", text(&event["regarding"]["name"]), text(&event["note"]))
+            format!(
+                "{} {}",
+                string_or_empty(&event["regarding"]["name"]),
+                string_or_empty(&event["note"])
+            )
         });
         notes.collect::<BTreeSet<_>>()
     };
@@ -91,7 +95,7 @@ async fn the_leader_creates_each_event_once() {
         notes() == expected(&["a change 0", "b change 0"])
     })
     .await;
-    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
+    server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     wait_until("the new one is told", || {
         notes() == expected(&["a change 0", "a change 1", "b change 0"])
     })
@@ -99,19 +103,19 @@ async fn the_leader_creates_each_event_once() {
     assert_eq!(server.objects("events").len(), 3);
 }
 
-fn text(value: &Value) -> String {
+fn string_or_empty(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-async fn start(server: &Server, name: &'static str) -> Node {
+async fn start_node(server: &Server, name: &'static str) -> Node {
     Node::with_translation(leader_options(server, name).await, move |objects| {
         translate(name, objects)
     })
 }
 
-fn populate(server: &Server) {
-    super::populate(server);
-    server.put(
+fn put_sample_objects(server: &Server) {
+    super::put_sample_objects(server);
+    server.put_object(
         "Gateway",
         "shop",
         "web",
@@ -120,7 +124,7 @@ fn populate(server: &Server) {
 }
 
 /// Returns the node that wrote each up-to-date route status.
-fn status_authors(server: &Server) -> Vec<String> {
+fn route_status_authors(server: &Server) -> Vec<String> {
     let routes = server.objects("httproutes");
     let written = routes
         .values()
@@ -130,12 +134,12 @@ fn status_authors(server: &Server) -> Vec<String> {
         .collect()
 }
 
-fn writes(server: &Server, plural: &str) -> Vec<ApiCall> {
-    let is_write = |call: &ApiCall| call.method != Method::GET && call.plural == plural;
-    server.calls().into_iter().filter(is_write).collect()
+fn write_calls(server: &Server, plural: &str) -> Vec<ApiCall> {
+    let is_write = |call: &ApiCall| call.method != Method::GET && call.resource_plural == plural;
+    server.recorded_calls().into_iter().filter(is_write).collect()
 }
 
-fn services(server: &Server) -> Vec<String> {
+fn weir_service_names(server: &Server) -> Vec<String> {
     let services = server.objects("services");
     let own = services.keys().filter(|name| name.namespace == "weir");
     own.map(|name| name.name.clone()).collect()
@@ -144,9 +148,9 @@ fn services(server: &Server) -> Vec<String> {
 #[tokio::test]
 async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_it_resigns() {
     let server = Server::start().await;
-    populate(&server);
+    put_sample_objects(&server);
     for route in 0..50 {
-        server.put(
+        server.put_object(
             "HTTPRoute",
             "shop",
             &format!("route-{route}"),
@@ -157,22 +161,29 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
     // Nothing is written that only another look finds.
     options.timing.resync_interval = WAIT_TIMEOUT;
     let a = Node::with_translation(options, |objects| translate("a", objects));
-    wait_until("one writes", || status_authors(&server).len() == 52).await;
-    let b = start(&server, "b").await;
+    wait_until("one writes", || route_status_authors(&server).len() == 52).await;
+    let b = start_node(&server, "b").await;
     b.wait_for_sync(&server).await;
     a.wait_for_sync(&server).await;
-    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
-    wait_until("the change is written", || status_authors(&server).len() == 52).await;
-    assert!(status_authors(&server).iter().all(|writer| writer == "a"));
-    assert_eq!(writes(&server, "httproutes").len(), 53, "one for each change");
+    server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
+    wait_until("the change is written", || {
+        route_status_authors(&server).len() == 52
+    })
+    .await;
+    assert!(route_status_authors(&server).iter().all(|writer| writer == "a"));
+    assert_eq!(
+        write_calls(&server, "httproutes").len(),
+        53,
+        "one for each change"
+    );
 
     // It serves on until load balancers know, by what it hears.
     a.handle.release_lease();
     let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
     wait_until("another has the lease", || holder() == "b").await;
-    server.put("HTTPRoute", "shop", "b", json!({"spec": {"change": 2}}));
+    server.put_object("HTTPRoute", "shop", "b", json!({"spec": {"change": 2}}));
     wait_until("the other writes", || {
-        status_authors(&server).contains(&"b".to_owned())
+        route_status_authors(&server).contains(&"b".to_owned())
     })
     .await;
     b.wait_for_sync(&server).await;
@@ -183,30 +194,30 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
 #[tokio::test]
 async fn who_loses_the_lease_gets_it_again() {
     let server = Server::start().await;
-    populate(&server);
-    let node = start(&server, "a").await;
-    wait_until("it writes", || status_authors(&server).len() == 2).await;
+    put_sample_objects(&server);
+    let node = start_node(&server, "a").await;
+    wait_until("it writes", || route_status_authors(&server).len() == 2).await;
     // As if another had taken it and then died.
     let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
     server.steal_lease("another", 1);
     assert_eq!(holder(), "another");
     wait_until("it has the lease again", || holder() == "a").await;
-    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
-    wait_until("it writes again", || status_authors(&server).len() == 2).await;
+    server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
+    wait_until("it writes again", || route_status_authors(&server).len() == 2).await;
     node.wait_for_sync(&server).await;
 }
 
 #[tokio::test]
 async fn an_outdated_status_is_recomputed() {
     let server = Server::start().await;
-    populate(&server);
+    put_sample_objects(&server);
     server.set_fault("HTTPRoute", Fault::StatusConflict);
-    let node = start(&server, "a").await;
+    let node = start_node(&server, "a").await;
     wait_until("all statuses fit their objects", || {
-        status_authors(&server).len() == 2
+        route_status_authors(&server).len() == 2
     })
     .await;
-    assert_eq!(server.fault_count("HTTPRoute"), 1);
+    assert_eq!(server.triggered_fault_count("HTTPRoute"), 1);
     let overtaken = server.objects("httproutes");
     assert!(
         overtaken
@@ -219,17 +230,20 @@ async fn an_outdated_status_is_recomputed() {
 #[tokio::test]
 async fn what_could_not_be_written_is_written_later() {
     let server = Server::start().await;
-    populate(&server);
-    let node = start(&server, "a").await;
-    wait_until("it writes", || status_authors(&server).len() == 2).await;
+    put_sample_objects(&server);
+    let node = start_node(&server, "a").await;
+    wait_until("it writes", || route_status_authors(&server).len() == 2).await;
     // Also what the API server refuses for good, as for want of a right: somebody may grant it.
     for failure in [500, 403] {
         server.set_write_fault(failure);
-        server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": failure}}));
-        let before = writes(&server, "httproutes").len();
-        wait_until("it is refused", || writes(&server, "httproutes").len() > before).await;
+        server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": failure}}));
+        let before = write_calls(&server, "httproutes").len();
+        wait_until("it is refused", || {
+            write_calls(&server, "httproutes").len() > before
+        })
+        .await;
         server.set_write_fault(None);
-        wait_until("it is written", || status_authors(&server).len() == 2).await;
+        wait_until("it is written", || route_status_authors(&server).len() == 2).await;
     }
     node.wait_for_sync(&server).await;
 }
@@ -237,11 +251,14 @@ async fn what_could_not_be_written_is_written_later() {
 #[tokio::test]
 async fn each_gateway_has_its_service_as_long_as_there_is_one() {
     let server = Server::start().await;
-    populate(&server);
-    server.put("Service", "weir", "admin", json!({"spec": {}}));
-    let _node = start(&server, "a").await;
-    wait_until("the Service is made", || services(&server) == ["admin", "web"]).await;
-    server.put(
+    put_sample_objects(&server);
+    server.put_object("Service", "weir", "admin", json!({"spec": {}}));
+    let _node = start_node(&server, "a").await;
+    wait_until("the Service is made", || {
+        weir_service_names(&server) == ["admin", "web"]
+    })
+    .await;
+    server.put_object(
         "Gateway",
         "shop",
         "web",
@@ -252,44 +269,47 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
         ports().as_array().unwrap().len() == 2
     })
     .await;
-    server.put(
+    server.put_object(
         "Service",
         "weir",
         "web",
-        json!({"metadata": {"labels": {MANAGED_BY.0: MANAGED_BY.1}}, "spec": {"ports": []}}),
+        json!({"metadata": {"labels": {MANAGED_BY_LABEL.0: MANAGED_BY_LABEL.1}}, "spec": {"ports": []}}),
     );
     wait_until("another's change is undone", || {
         ports().as_array().unwrap().len() == 2
     })
     .await;
     server.delete("Gateway", &ApiName::new("shop", "web"));
-    wait_until("it goes with the Gateway", || services(&server) == ["admin"]).await;
+    wait_until("it goes with the Gateway", || {
+        weir_service_names(&server) == ["admin"]
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
     let server = Server::start().await;
-    populate(&server);
-    let a = start(&server, "a").await;
-    wait_until("the Service is made", || services(&server) == ["web"]).await;
+    put_sample_objects(&server);
+    let a = start_node(&server, "a").await;
+    wait_until("the Service is made", || weir_service_names(&server) == ["web"]).await;
     a.handle.stop().await;
 
     server.set_fault("Gateway", Fault::Status(403));
     let mut options = leader_options(&server, "b").await;
-    options.timing.sync_timeout = Duration::from_millis(100);
+    options.timing.initial_sync_timeout = Duration::from_millis(100);
     options.timing.service_delete_delay = Duration::ZERO;
     let b = Node::with_translation(options, |objects| translate("b", objects));
-    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
+    server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     wait_until("it writes, without Gateways", || {
-        status_authors(&server).contains(&"b".to_owned())
+        route_status_authors(&server).contains(&"b".to_owned())
     })
     .await;
     // What is to go goes with the next comparison.
     let comparisons = || {
         server
-            .calls()
+            .recorded_calls()
             .iter()
-            .filter(|call| call.plural == "leases")
+            .filter(|call| call.resource_plural == "leases")
             .count()
     };
     let now = comparisons();
@@ -297,7 +317,7 @@ async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
     server.set_fault("Gateway", None);
     b.wait_for_sync(&server).await;
     assert!(
-        writes(&server, "services")
+        write_calls(&server, "services")
             .iter()
             .all(|call| call.method != Method::DELETE)
     );

@@ -24,7 +24,7 @@ pub enum NoShareReason {
         after: UnixMillis,
     },
     /// No roster record has been received from a member.
-    #[error("no roster record received from member {member}{}", since_text(.since))]
+    #[error("no roster record received from member {member}{}", dead_since_suffix(.since))]
     Missing {
         /// The member whose record is missing.
         member: ReplicaId,
@@ -32,7 +32,7 @@ pub enum NoShareReason {
         since: Option<UnixMillis>,
     },
     /// The newest record received from a member does not list this replica.
-    #[error("member {member} has not added this node to its roster yet{}", since_text(.since))]
+    #[error("member {member} has not added this node to its roster yet{}", dead_since_suffix(.since))]
     Unlisted {
         /// The member that does not list this replica.
         member: ReplicaId,
@@ -89,7 +89,7 @@ pub enum NoShareReason {
     Full,
 }
 
-fn since_text(since: &Option<UnixMillis>) -> String {
+fn dead_since_suffix(since: &Option<UnixMillis>) -> String {
     since.map_or(String::new(), |at| format!(" (dead since {at})"))
 }
 

@@ -27,13 +27,13 @@ pub(crate) mod transfer;
 pub use escrow::MemberInfo;
 pub use escrow::{
     AnnouncedMode, Escrow, EscrowChanges, EscrowStats, EscrowStatus, ForgetError, HandoffStatus, LogProgress,
-    PeriodStatus, grace,
+    PeriodStatus, row_retention,
 };
 pub use handoff::{Handoff, HandoffEntry, HandoffError, HandoffRecord, HandoffState, choose_successor};
 pub use ineligibility::NoShareReason;
 pub use record::{RecordError, RosterRecord};
 pub use roster::{MemberStatus, Roster, RosterConfig};
-pub use share::{Membership, ShareTable, priority, replica_hash};
+pub use share::{Membership, ShareTable, replica_hash, token_contention_priority};
 pub use share_source::{NoShares, Shares};
-pub use tokens::{TokenAccount, TokenExchange, TokenReply, TokenRequest, allowance};
+pub use tokens::{TokenAccount, TokenExchange, TokenReply, TokenRequest, token_allowance};
 pub use transfer::TransferStats;

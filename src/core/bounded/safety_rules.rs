@@ -4,22 +4,22 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SafetyRules {
     /// Every member must have listed this replica before the window started.
-    pub(super) listed_before_window: bool,
+    pub(super) require_listing_before_window: bool,
     /// A replica that departed at or after the start of a window is a member of that window.
     pub(super) count_departed_members: bool,
     /// A replica takes no share of windows before its start time plus the maximum clock skew. Its previous incarnation may have
     /// spent tokens until then.
-    pub(super) wait_for_skew: bool,
-    /// The first share requires `min_roster` nodes.
-    pub(super) min_roster: bool,
+    pub(super) wait_skew_after_boot: bool,
+    /// The first share requires `require_min_roster` nodes.
+    pub(super) require_min_roster: bool,
     /// A replica that has announced its departure takes no more shares.
-    pub(super) stop_on_leave: bool,
+    pub(super) stop_shares_on_leave: bool,
     /// A grantor deducts tokens before their grant becomes visible.
     pub(super) deduct_before_grant: bool,
     /// A successor inherits nothing until it has the departing replica's log up to its final version.
-    pub(super) wait_for_log: bool,
+    pub(super) wait_for_leaver_log: bool,
     /// A departing replica keeps running until its successor acknowledges the handoff.
-    pub(super) wait_for_ack: bool,
+    pub(super) wait_for_handoff_ack: bool,
     /// A handoff is redirected only if its successor can no longer accept it.
     pub(super) safe_handoff_redirect: bool,
 }
@@ -27,14 +27,14 @@ pub(super) struct SafetyRules {
 impl SafetyRules {
     /// All rules enabled, as in production.
     pub(super) const ALL: Self = Self {
-        listed_before_window: true,
+        require_listing_before_window: true,
         count_departed_members: true,
-        wait_for_skew: true,
-        min_roster: true,
-        stop_on_leave: true,
+        wait_skew_after_boot: true,
+        require_min_roster: true,
+        stop_shares_on_leave: true,
         deduct_before_grant: true,
-        wait_for_log: true,
-        wait_for_ack: true,
+        wait_for_leaver_log: true,
+        wait_for_handoff_ack: true,
         safe_handoff_redirect: true,
     };
 }

@@ -19,8 +19,8 @@ use crate::replica::ReplicaId;
 /// the share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Membership {
-    start: UnixMillis,
-    holder: usize,
+    window_start: UnixMillis,
+    share_holder: usize,
     members: Arc<[Member]>,
     /// Whether the holder alone took over windows in progress, in which earlier replicas may have spent tokens.
     joined_mid_window: bool,
@@ -29,7 +29,7 @@ pub struct Membership {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Member {
     id: ReplicaId,
-    hash: u64,
+    id_hash: u64,
 }
 
 impl Membership {
@@ -46,13 +46,13 @@ impl Membership {
         ids.dedup();
         let holder = ids.binary_search(holder).ok()?;
         let hashed = |id: ReplicaId| Member {
-            hash: replica_hash(&id),
+            id_hash: replica_hash(&id),
             id,
         };
         let members = ids.into_iter().map(hashed).collect();
         Some(Self {
-            start,
-            holder,
+            window_start: start,
+            share_holder: holder,
             members,
             joined_mid_window: false,
         })
@@ -60,7 +60,7 @@ impl Membership {
 
     /// Marks the windows as already in progress when their only member started. Replicas that spent tokens in them earlier are
     /// gone, and their consumption must be deducted.
-    pub(super) fn resumed(self) -> Self {
+    pub(super) fn into_joined_mid_window(self) -> Self {
         Self {
             joined_mid_window: true,
             ..self
@@ -70,7 +70,7 @@ impl Membership {
     /// Returns the start time of the windows that this membership applies to.
     #[must_use]
     pub fn start(&self) -> UnixMillis {
-        self.start
+        self.window_start
     }
 
     /// Returns the number of members that divide the limit.
@@ -87,14 +87,14 @@ impl Membership {
     /// Returns the replica that holds the share.
     #[must_use]
     pub fn holder(&self) -> &ReplicaId {
-        &self.members[self.holder].id
+        &self.members[self.share_holder].id
     }
 
     /// Returns the hits of `limit` that the holder may admit for `key` in `window`, or 0 if the window has another start. Does
     /// not allocate. Costs one division, plus a pass over the members if there is a remainder.
     #[must_use]
     pub fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64 {
-        self.share_of_index(self.holder, limit, key, window)
+        self.share_of_index(self.share_holder, limit, key, window)
     }
 
     /// Returns the [`Membership::share`] of `member` according to this view, or 0 if it is not a member. This is only an
@@ -106,20 +106,21 @@ impl Membership {
     }
 
     fn share_of_index(&self, index: usize, limit: u64, key: KeyHash, window: Window) -> u64 {
-        if window.start != self.start {
+        if window.start != self.window_start {
             return 0;
         }
         let divisor = self.members.len() as u64;
         let remainder = limit % divisor;
-        let extra = remainder != 0 && (self.rank(index, row_salt(key, window)) as u64) < remainder;
+        let extra = remainder != 0 && (self.member_rank(index, row_salt(key, window)) as u64) < remainder;
         limit / divisor + u64::from(extra)
     }
 
     /// Returns the number of members that rank before the one at `index`. Hash ties are broken by ID, so that all views order
     /// any two members alike.
-    fn rank(&self, index: usize, salt: u64) -> usize {
-        let mine = fmix64(self.members[index].hash ^ salt);
-        let before = |(other, member): (usize, &Member)| (fmix64(member.hash ^ salt), other) < (mine, index);
+    fn member_rank(&self, index: usize, salt: u64) -> usize {
+        let mine = fmix64(self.members[index].id_hash ^ salt);
+        let before =
+            |(other, member): (usize, &Member)| (fmix64(member.id_hash ^ salt), other) < (mine, index);
         let indexed = self.members.iter().enumerate();
         indexed.filter(|entry| before(*entry)).count()
     }
@@ -128,7 +129,7 @@ impl Membership {
 /// Returns the priority of `replica` when two replicas compete for the tokens of a key; the lower one yields. All nodes compute
 /// the same value.
 #[must_use]
-pub fn priority(replica: &ReplicaId, key: KeyHash, window: Window) -> u64 {
+pub fn token_contention_priority(replica: &ReplicaId, key: KeyHash, window: Window) -> u64 {
     fmix64(replica_hash(replica) ^ row_salt(key, window))
 }
 
@@ -154,7 +155,7 @@ impl ShareTable {
     pub fn replace(&self, memberships: impl IntoIterator<Item = Arc<Membership>>) {
         let mut memberships: Vec<_> = memberships.into_iter().collect();
         // The newest start first: new rows are mostly of windows that just began.
-        memberships.sort_by_key(|membership| Reverse(membership.start));
+        memberships.sort_by_key(|membership| Reverse(membership.window_start));
         self.memberships.store(Arc::new(memberships));
     }
 
@@ -206,10 +207,10 @@ fn memberships_starting_at(
     memberships: &[Arc<Membership>],
     start: UnixMillis,
 ) -> impl Iterator<Item = &Arc<Membership>> {
-    let first = memberships.partition_point(|membership| membership.start > start);
+    let first = memberships.partition_point(|membership| membership.window_start > start);
     let rest = memberships.get(first..).unwrap_or_default();
     rest.iter()
-        .take_while(move |membership| membership.start == start)
+        .take_while(move |membership| membership.window_start == start)
 }
 
 /// A new row starts with only the owner's own share. Inherited shares must be reduced by the consumption of their original
@@ -273,7 +274,7 @@ mod tests {
         }
     }
 
-    fn view(holder: usize, members: &[usize]) -> Membership {
+    fn membership_of(holder: usize, members: &[usize]) -> Membership {
         Membership::try_new(
             WINDOW.start,
             &replica(holder),
@@ -293,7 +294,7 @@ mod tests {
             let members: Vec<usize> = (0..informed.len()).collect();
             let share = |member: usize| {
                 let limit = if informed[member] { limits.1 } else { limits.0 };
-                view(member, &members).share(limit, KeyHash(key), WINDOW)
+                membership_of(member, &members).share(limit, KeyHash(key), WINDOW)
             };
             let sum: u64 = members.iter().copied().map(share).sum();
             prop_assert!(sum <= limits.0.max(limits.1), "{sum} > {limits:?}");
@@ -311,12 +312,12 @@ mod tests {
             let sum: u64 = (0..takers)
                 .map(|taker| {
                     let members: Vec<usize> = (0..takers).chain(extras[taker].iter().copied()).collect();
-                    view(taker, &members).share(limit, KeyHash(key), WINDOW)
+                    membership_of(taker, &members).share(limit, KeyHash(key), WINDOW)
                 })
                 .sum();
             prop_assert!(sum <= limit, "{sum} > {limit}");
             let all: Vec<usize> = (0..takers).collect();
-            let agreed: u64 = (0..takers).map(|t| view(t, &all).share(limit, KeyHash(key), WINDOW)).sum();
+            let agreed: u64 = (0..takers).map(|t| membership_of(t, &all).share(limit, KeyHash(key), WINDOW)).sum();
             prop_assert_eq!(agreed, limit);
         }
     }
@@ -324,7 +325,7 @@ mod tests {
     #[test]
     fn the_remainder_goes_to_other_members_for_other_keys() {
         let members: Vec<usize> = (0..5).collect();
-        let first = view(0, &members);
+        let first = membership_of(0, &members);
         let keys = 5_000;
         let lucky = (0..keys)
             .filter(|key| first.share(1, KeyHash(*key), WINDOW) == 1)
@@ -347,7 +348,7 @@ mod tests {
         assert!(!table.is_decided(WINDOW.start));
         assert_eq!(table.estimate(&replica(1), 12, key, WINDOW), None);
         let later = Membership::try_new(UnixMillis(120_000), &replica(0), [replica(0)]).unwrap();
-        table.replace([view(0, &[0, 1, 2]), view(1, &[0, 1, 2]), later].map(Arc::new));
+        table.replace([membership_of(0, &[0, 1, 2]), membership_of(1, &[0, 1, 2]), later].map(Arc::new));
         assert_eq!(table.share(12, key, WINDOW), 4);
         assert_eq!(table.share_of(|_| true, 12, key, WINDOW), 8);
         assert_eq!(table.share_of(|id| *id == replica(1), 12, key, WINDOW), 4);
@@ -374,7 +375,7 @@ mod tests {
     fn ranks_are_the_same_in_every_build() {
         // Nodes of different versions split the remainder alike only while this stands.
         let memberships: Vec<u64> = (0..4)
-            .map(|n| view(n, &[0, 1, 2, 3]).share(6, KeyHash(7), WINDOW))
+            .map(|n| membership_of(n, &[0, 1, 2, 3]).share(6, KeyHash(7), WINDOW))
             .collect();
         assert_eq!(memberships, [2, 1, 2, 1]);
     }

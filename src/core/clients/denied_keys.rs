@@ -83,7 +83,7 @@ impl DeniedKeys {
 mod tests {
     use super::*;
 
-    fn deny(denied: &DeniedKeys, key: u128, rule: usize, now: u64) -> bool {
+    fn record_denial(denied: &DeniedKeys, key: u128, rule: usize, now: u64) -> bool {
         let (period, now): (Period, _) = ("minute".parse().unwrap(), UnixMillis(now));
         let denier = WindowState {
             rule,
@@ -96,7 +96,7 @@ mod tests {
         denied.count(KeyHash(key), &denier, now)
     }
 
-    fn counts(denied: &DeniedKeys, now: u64) -> Vec<(u128, usize, u64)> {
+    fn denial_counts(denied: &DeniedKeys, now: u64) -> Vec<(u128, usize, u64)> {
         let all = denied.read(UnixMillis(now));
         all.iter().map(|one| (one.key.0, one.rule, one.count)).collect()
     }
@@ -105,25 +105,25 @@ mod tests {
     fn rules_and_windows_are_counted_apart() {
         let denied = DeniedKeys::default();
         assert_eq!(
-            [0, 0, 1].map(|rule| deny(&denied, 7, rule, 0)),
+            [0, 0, 1].map(|rule| record_denial(&denied, 7, rule, 0)),
             [true, false, true]
         );
-        assert_eq!(counts(&denied, 59_999), [(7, 0, 2), (7, 1, 1)]);
-        assert_eq!(counts(&denied, 60_000), []);
-        assert!(deny(&denied, 7, 0, 60_000));
-        assert_eq!(counts(&denied, 60_000), [(7, 0, 1)]);
+        assert_eq!(denial_counts(&denied, 59_999), [(7, 0, 2), (7, 1, 1)]);
+        assert_eq!(denial_counts(&denied, 60_000), []);
+        assert!(record_denial(&denied, 7, 0, 60_000));
+        assert_eq!(denial_counts(&denied, 60_000), [(7, 0, 1)]);
     }
 
     #[test]
     fn a_crowd_neither_grows_the_table_nor_hides_who_asks_most() {
         let denied = DeniedKeys::default();
         for other in 1..=100_000 {
-            deny(&denied, other, 0, 0);
+            record_denial(&denied, other, 0, 0);
             if other > 50_000 && other % 100 == 0 {
-                deny(&denied, 0, 0, 0);
+                record_denial(&denied, 0, 0, 0);
             }
         }
-        let counts = counts(&denied, 0);
+        let counts = denial_counts(&denied, 0);
         assert_eq!(counts.len(), CACHE_SETS * KEYS_PER_SET);
         let (key, _, count) = counts.into_iter().max_by_key(|(.., count)| *count).unwrap();
         assert!(key == 0 && (499..=500).contains(&count), "{key}: {count}");

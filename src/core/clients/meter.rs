@@ -6,22 +6,22 @@ use std::sync::atomic::Ordering::Relaxed;
 use weir_rules::{CompanionKind, Period, Rule, RuleId, UnixMillis};
 
 use super::rule_settings::{family_id, tier_id};
-use crate::decide::rules::window::WindowEntry;
-use crate::table::schedule::Schedule;
+use crate::decide::rules::window::CompiledWindow;
+use crate::table::schedule::PolicySchedule;
 
 /// The periods over which one rule or tier records usage for reports.
 pub(crate) struct UsageMeter {
     pub(super) parent_rule: RuleId,
     pub(super) tier: RuleId,
-    pub(super) name: String,
+    pub(super) rule_name: String,
     pub(super) periods: Vec<MeteredPeriod>,
 }
 
 pub(super) struct MeteredPeriod {
-    pub(super) id: RuleId,
+    pub(super) counter_id: RuleId,
     pub(super) period: Period,
     /// The limits of the rule's window for this period, if it has one.
-    pub(super) limit_schedule: Option<Schedule>,
+    pub(super) limit_schedule: Option<PolicySchedule>,
     /// Whether this tier counts in the rows of its parent rule.
     pub(super) uses_parent_rows: bool,
     /// The end of the last window whose labels and limit were recorded, in Unix milliseconds.
@@ -30,12 +30,16 @@ pub(super) struct MeteredPeriod {
 
 impl UsageMeter {
     /// Creates the meters of `rule`, which has these `windows`, for `periods`.
-    pub(crate) fn new(rule: &Rule, windows: &[WindowEntry], periods: impl Iterator<Item = Period>) -> Self {
+    pub(crate) fn new(
+        rule: &Rule,
+        windows: &[CompiledWindow],
+        periods: impl Iterator<Item = Period>,
+    ) -> Self {
         let metered = |period| {
             let window = windows.iter().find(|it| it.period == period);
             let id = window.map_or_else(|| rule.id(period), |it| it.id);
             MeteredPeriod {
-                id: id.companion(CompanionKind::ServedHits),
+                counter_id: id.companion(CompanionKind::ServedHits),
                 period,
                 limit_schedule: window.map(|it| it.schedule.clone()),
                 uses_parent_rows: id != rule.id(period),
@@ -45,13 +49,13 @@ impl UsageMeter {
         Self {
             parent_rule: family_id(rule),
             tier: tier_id(rule),
-            name: rule.name.clone(),
+            rule_name: rule.name.clone(),
             periods: periods.map(metered).collect(),
         }
     }
 
     /// Returns the time until which a usage report can include a request made at `now`.
-    pub(super) fn reported_until(&self, now: UnixMillis) -> UnixMillis {
+    pub(super) fn reportable_until(&self, now: UnixMillis) -> UnixMillis {
         let until = |it: &MeteredPeriod| {
             let known = UnixMillis(it.metadata_valid_until.load(Relaxed));
             let end = if known > now {

@@ -12,7 +12,7 @@ use super::record::{
 };
 use super::rule_settings::{ClientRules, family_id};
 use super::store::{ClientStore, DENIED_CLIENT_NAMES_MAX, OVERRIDES_MAX};
-use super::table::{LOCAL_SOURCE, ReadOptions};
+use super::table::{LOCAL_SOURCE_ID, ReadOptions};
 use super::{PropertiesByRule, RuleProperties};
 use crate::decide::rules::compiled::{ClientSettings, RuleTable};
 use crate::decide::{Charge, Decision, Limiter, WindowState};
@@ -20,10 +20,10 @@ use crate::decide::{Charge, Decision, Limiter, WindowState};
 /// The shortest time for which a client must be limited before its name is replicated. Peers can query for other names.
 const REPLICATE_NAME_AFTER: Duration = Duration::from_secs(60);
 /// Profile expiry times are rounded up to a multiple of this, so that short windows do not renew profiles constantly.
-const EXPIRY_STEP_MILLIS: u64 = 600_000;
+const PROFILE_EXPIRY_ROUNDING_MILLIS: u64 = 600_000;
 /// How long a rule keeps consulting its overrides after they stop applying. This outlasts the longest grace period before the
 /// audit of a window, and limits the rebuilds of the rule table, each of which scans all counters.
-const OVERRIDE_RELEASE_DELAY: Duration = Duration::from_secs(65 * 60);
+const OVERRIDE_LOOKUP_GRACE: Duration = Duration::from_secs(65 * 60);
 /// The size of the batches in a snapshot.
 const SNAPSHOT_BATCH_BYTES: usize = 16 << 10;
 
@@ -54,46 +54,46 @@ impl<'l> Clients<'l> {
 
     /// Like [`Limiter::set_rules`], but also replaces the [`RuleProperties`] of all rules in the same step.
     pub fn set_rules(self, rules: Vec<Rule>, traits: PropertiesByRule, from: UnixMillis) {
-        let is_tracked = |traits: &RuleProperties| traits.reports_usage || traits.tracks_tier;
+        let is_tracked = |traits: &RuleProperties| traits.reports_usage || traits.replicates_client_tier;
         self.store()
-            .has_tracked_rules
+            .has_client_tracking_rules
             .store(traits.values().any(is_tracked), Relaxed);
         let client_rules = ClientRules::new(&rules, traits);
-        self.limiter.update_table(|source, table| {
-            let (rules, starts) = source.configure(rules, from);
+        self.limiter.update_rule_table(|source, table| {
+            let (rules, starts) = source.replace_configured_rules(rules, from);
             table.with_rules(rules, &starts, self.client_rules(client_rules))
         });
-        self.sync_rule_table();
+        self.refresh_override_lookups();
     }
 
     /// Updates the rule table so that decisions consult overrides for exactly the rules that have any. Call it after merging
     /// records.
-    pub fn sync_rule_table(self) {
+    pub fn refresh_override_lookups(self) {
         let is_outdated = || {
             let (store, table) = (self.store(), self.limiter.table());
-            store.limits.overridden_rules.in_use() != table.client_rules.families_with_limits
+            store.limits.overridden_rules.in_use() != table.client_rules.families_with_limit_overrides
                 || store.bans.overridden_rules.in_use() != table.client_rules.families_with_bans
         };
         // A record that arrives during an update still sees the previous table as current, so check again.
         while is_outdated() {
-            self.limiter.update_table(|_, table| {
+            self.limiter.update_rule_table(|_, table| {
                 table.with_client_rules(self.client_rules(ClientRules::clone(&table.client_rules)))
             });
         }
     }
 
     /// Sweeps one shard of each table. Rules whose overrides have all ended stop looking them up.
-    pub(crate) fn sweep(self, round: usize, now: UnixMillis) {
+    pub(crate) fn sweep_expired_records(self, round: usize, now: UnixMillis) {
         let store = self.store();
         store.streams().iter().for_each(|stream| stream.sweep(round, now));
-        let is_over = |time: UnixMillis| time.plus(OVERRIDE_RELEASE_DELAY) <= now;
+        let is_over = |time: UnixMillis| time.plus(OVERRIDE_LOOKUP_GRACE) <= now;
         store
             .bans
             .overridden_rules
-            .release(|_, last_used| is_over(last_used));
+            .remove_idle_families(|_, last_used| is_over(last_used));
         let limits = &store.limits.overridden_rules;
-        limits.release(|family, last_used| is_over(self.counters_expire_at(family, last_used)));
-        self.sync_rule_table();
+        limits.remove_idle_families(|family, last_used| is_over(self.counters_expire_at(family, last_used)));
+        self.refresh_override_lookups();
     }
 
     /// Returns when the counters of `family` that were current at `time` are removed. Until then, their limits can vary.
@@ -119,7 +119,7 @@ impl<'l> Clients<'l> {
         let with_limits = self.store().limits.overridden_rules.in_use();
         let with_bans = self.store().bans.overridden_rules.in_use();
         Arc::new(ClientRules {
-            families_with_limits: with_limits,
+            families_with_limit_overrides: with_limits,
             families_with_bans: with_bans,
             ..rules
         })
@@ -150,14 +150,14 @@ impl<'l> Clients<'l> {
     pub fn limit_at(self, index: usize, period: Period, key: KeyHash, time: UnixMillis) -> Option<u64> {
         let table = self.limiter.table();
         let entry = table.windows(index).iter().find(|entry| entry.period == period)?;
-        let policy = entry.schedule.at(period.window_at(time).start);
+        let policy = entry.schedule.policy_at(period.window_at(time).start);
         // An ended limit still applies to its past windows.
         let own = Some(table.client_settings(index)?.family_id)
             .filter(|_| self.store().limits.len() > 0 && policy.mode != SyncMode::Bounded)
             .and_then(|family| {
                 let client = ClientId::new(family, key);
                 // The clock of the node that wrote it may be ahead.
-                let is_earlier = |it: &Override| it.since() < period.window_at(time).end;
+                let is_earlier = |it: &Override| it.written_at() < period.window_at(time).end;
                 let stored_is_earlier = self.store().limits.get(client, is_earlier);
                 stored_is_earlier.filter(|is_earlier| *is_earlier)?;
                 self.store().window_limit(client, period, time)
@@ -210,7 +210,7 @@ impl<'l> Clients<'l> {
     ///
     /// # Errors
     /// [`TooManyOverrides`].
-    pub fn write(
+    pub fn set_override(
         self,
         kind: OverrideKind,
         (client, name): (ClientId, String),
@@ -220,7 +220,7 @@ impl<'l> Clients<'l> {
     ) -> Result<Override, TooManyOverrides> {
         let table = self.store().overrides(kind);
         if until > now
-            && table.overridden_rules.active_upper_bound() >= OVERRIDES_MAX
+            && table.overridden_rules.active_overrides_upper_bound() >= OVERRIDES_MAX
             && self.get(kind, client, now).is_none()
             && self.count_active(kind, now) >= OVERRIDES_MAX
         {
@@ -232,9 +232,9 @@ impl<'l> Clients<'l> {
             limits: LimitList(limits),
             name,
             written_at_millis: now.0.max(next.unwrap_or(0)),
-            until_millis: until.0,
+            expires_at_millis: until.0,
         };
-        if !self.merge(kind, record.clone(), now) {
+        if !self.merge_override(kind, record.clone(), now) {
             return Err(TooManyOverrides);
         }
         Ok(record)
@@ -242,23 +242,29 @@ impl<'l> Clients<'l> {
 
     /// Returns the number of active overrides. Those of removed rules do not count.
     fn count_active(self, kind: OverrideKind, now: UnixMillis) -> usize {
-        let (configured, mut count) = (self.store().overrides(kind).overridden_rules.configured(), 0);
+        let (configured, mut count) = (
+            self.store()
+                .overrides(kind)
+                .overridden_rules
+                .configured_families(),
+            0,
+        );
         self.for_each(kind, now, |it| {
-            count += usize::from(configured.contains(&it.client.family()));
+            count += usize::from(configured.contains(&it.client.rule_family()));
         });
         count
     }
 
     /// Merges and activates `record`. Returns false if the table is full.
-    pub(super) fn merge(self, kind: OverrideKind, record: Override, now: UnixMillis) -> bool {
-        let is_stored = self.store().overrides(kind).merge(record, LOCAL_SOURCE, now);
-        self.sync_rule_table();
+    pub(super) fn merge_override(self, kind: OverrideKind, record: Override, now: UnixMillis) -> bool {
+        let is_stored = self.store().overrides(kind).merge(record, LOCAL_SOURCE_ID, now);
+        self.refresh_override_lookups();
         is_stored
     }
 
     /// Returns whether a runtime `limit` of a client takes effect under `rule`.
     #[must_use]
-    pub fn is_enforced(self, rule: &Rule, limit: WindowLimit) -> bool {
+    pub fn is_limit_enforced(self, rule: &Rule, limit: WindowLimit) -> bool {
         let is_replaced = |known: &WindowLimit| known.replaces(limit) && known.period == limit.period;
         rule.mode_in(self.limiter.mode()) != SyncMode::Bounded && rule.windows.iter().any(is_replaced)
     }
@@ -266,7 +272,7 @@ impl<'l> Clients<'l> {
     /// Returns the names of the rules with an ineffective per-client runtime limit: one that no tier of the rule enforces.
     #[must_use]
     pub fn rules_with_unenforced_limits(self, now: UnixMillis) -> Vec<String> {
-        if self.store().limits.overridden_rules.is_unused() {
+        if self.store().limits.overridden_rules.is_empty() {
             return Vec::new();
         }
         let rules = self.limiter.rules();
@@ -276,8 +282,11 @@ impl<'l> Clients<'l> {
         }
         let mut names = std::collections::BTreeSet::new();
         self.for_each(OverrideKind::Limits, now, |it| {
-            let tiers = families.get(&it.client.family()).map_or(&[][..], Vec::as_slice);
-            let is_enforced = |limit: &WindowLimit| tiers.iter().any(|tier| self.is_enforced(tier, *limit));
+            let tiers = families
+                .get(&it.client.rule_family())
+                .map_or(&[][..], Vec::as_slice);
+            let is_enforced =
+                |limit: &WindowLimit| tiers.iter().any(|tier| self.is_limit_enforced(tier, *limit));
             if !it.limits.0.iter().all(is_enforced) {
                 names.extend(tiers.first().map(|tier| super::parent_rule_name(tier)));
             }
@@ -297,15 +306,15 @@ impl<'l> Clients<'l> {
     /// Returns whether any rule needs [`Clients::track_client`] for each request.
     #[inline]
     #[must_use]
-    pub fn needs_tracking(self) -> bool {
-        self.store().has_tracked_rules.load(Relaxed)
+    pub fn has_client_tracking_rules(self) -> bool {
+        self.store().has_client_tracking_rules.load(Relaxed)
     }
 
     /// Returns whether a recorded `name` may have been truncated or escaped.
     #[must_use]
-    pub fn may_be_inexact_name(self, name: &str) -> bool {
-        const LONGEST_ESCAPE: usize = "\\u{10ffff}".len();
-        name.len() + LONGEST_ESCAPE > self.limiter.names().bytes_max()
+    pub fn may_be_truncated_or_escaped(self, name: &str) -> bool {
+        const ESCAPED_CHAR_BYTES_MAX: usize = "\\u{10ffff}".len();
+        name.len() + ESCAPED_CHAR_BYTES_MAX > self.limiter.names().bytes_max()
             || name.contains(['\\', char::REPLACEMENT_CHARACTER])
     }
 
@@ -321,7 +330,7 @@ impl<'l> Clients<'l> {
                 .map_or_else(|| it.period.window_at(now), |(window, _)| window);
             window.end
         });
-        let ends = ends.chain(table.meter(index).map(|meter| meter.reported_until(now)));
+        let ends = ends.chain(table.meter(index).map(|meter| meter.reportable_until(now)));
         let expires = ends.fold(now.plus(REPLICATE_NAME_AFTER), UnixMillis::max);
         let bytes_max = self.limiter.names().bytes_max();
         let name = (!entry.counts_credentials && bytes_max > 0).then_some(|| identity.printable(bytes_max));
@@ -340,7 +349,9 @@ impl<'l> Clients<'l> {
         let (index, key) = (charge.rule, charge.key);
         let table = self.limiter.table();
         let is_long = |period: Period| period.nominal() > REPLICATE_NAME_AFTER;
-        if table.extra_limits(index).is_none() && !table.windows(index).iter().any(|it| is_long(it.period)) {
+        if table.non_window_limits(index).is_none()
+            && !table.windows(index).iter().any(|it| is_long(it.period))
+        {
             return;
         }
         let peeked = self.limiter.peek(&[charge], now);
@@ -354,7 +365,7 @@ impl<'l> Clients<'l> {
     }
 
     /// Replicates the names of the clients that have used half of the limit of a long window. Call it before the node leaves.
-    pub fn hand_off_names(self, now: UnixMillis) {
+    pub fn replicate_heavy_client_names(self, now: UnixMillis) {
         let (table, mut indices) = (self.limiter.table(), HashMap::new());
         for (index, _) in table.rules.iter() {
             let entries = table.windows(index).iter();
@@ -400,7 +411,7 @@ impl<'l> Clients<'l> {
         now: UnixMillis,
     ) {
         let (profiles, client) = (&self.store().profiles, ClientId::new(entry.family_id, key));
-        let known = profiles.get(client, |it| (it.tier, it.expires_millis, !it.name.is_empty()));
+        let known = profiles.get(client, |it| (it.tier, it.expires_at_millis, !it.name.is_empty()));
         let is_current = known.is_some_and(|(tier, expires_millis, has_name)| {
             tier.current == entry.tier_id.0 && expires_millis >= expires.0 && (has_name || name.is_none())
         });
@@ -409,9 +420,9 @@ impl<'l> Clients<'l> {
                 client,
                 name: name.map(|name| name()).unwrap_or_default(),
                 tier: TierHistory::after_request(known.map(|(tier, ..)| tier), entry.tier_id, now),
-                expires_millis: expires.0.next_multiple_of(EXPIRY_STEP_MILLIS),
+                expires_at_millis: expires.0.next_multiple_of(PROFILE_EXPIRY_ROUNDING_MILLIS),
             };
-            profiles.merge(profile, LOCAL_SOURCE, now);
+            profiles.merge(profile, LOCAL_SOURCE_ID, now);
         }
     }
 
@@ -463,26 +474,26 @@ impl<'l> Clients<'l> {
 
     // Snapshots.
 
-    /// Passes all records to `write`, in batches that [`Clients::restore`] accepts.
+    /// Passes all records to `write`, in batches that [`Clients::restore_records`] accepts.
     ///
     /// # Errors
     /// The first error of `write`.
-    pub fn export<E>(self, write: impl FnMut(u8, &[u8]) -> Result<(), E>) -> Result<(), E> {
-        self.export_after(&[0; ClientStore::STREAM_COUNT], write)
+    pub fn export_records<E>(self, write: impl FnMut(u8, &[u8]) -> Result<(), E>) -> Result<(), E> {
+        self.export_records_after(&[0; ClientStore::STREAM_COUNT], write)
     }
 
     /// Returns the versions of the newest runtime limit and the newest ban.
     #[must_use]
     pub fn override_versions(self) -> [u64; 2] {
         let [limits, bans, _] = self.store().streams();
-        [limits.head(), bans.head()]
+        [limits.latest_version(), bans.latest_version()]
     }
 
-    /// Like [`Clients::export`], for the changes after `versions`. Omits the streams for which it has no version.
+    /// Like [`Clients::export_records`], for the changes after `versions`. Omits the streams for which it has no version.
     ///
     /// # Errors
     /// The first error of `write`.
-    pub fn export_after<E>(
+    pub fn export_records_after<E>(
         self,
         versions: &[u64],
         mut write: impl FnMut(u8, &[u8]) -> Result<(), E>,
@@ -495,7 +506,7 @@ impl<'l> Clients<'l> {
         for ((index, stream), mut after) in (0..).zip(self.store().streams()).zip(versions.iter().copied()) {
             // A record that changes meanwhile moves to the end of the log, so a second pass reads that end.
             for _ in 0..2 {
-                let head = stream.head();
+                let head = stream.latest_version();
                 while after < head {
                     let (bytes, covered) = stream.read(after..head, options);
                     if !bytes.is_empty() {
@@ -508,13 +519,13 @@ impl<'l> Clients<'l> {
         Ok(())
     }
 
-    /// Merges one batch of [`Clients::export`]. Returns false if it is malformed.
+    /// Merges one batch of [`Clients::export_records`]. Returns false if it is malformed.
     #[must_use]
-    pub fn restore(self, stream: u8, bytes: &[u8], now: UnixMillis) -> bool {
+    pub fn restore_records(self, stream: u8, bytes: &[u8], now: UnixMillis) -> bool {
         let streams = self.store().streams();
         let stream = streams.get(usize::from(stream));
-        let is_valid = stream.is_some_and(|stream| stream.merge_encoded(bytes, LOCAL_SOURCE, now));
-        self.sync_rule_table();
+        let is_valid = stream.is_some_and(|stream| stream.merge_encoded(bytes, LOCAL_SOURCE_ID, now));
+        self.refresh_override_lookups();
         is_valid
     }
 

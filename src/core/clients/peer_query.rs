@@ -15,7 +15,7 @@ use crate::decide::Charge;
 
 /// The most memory that decoding a query or a reply may allocate.
 const DECODED_BYTES_MAX: usize = 1 << 20;
-/// The most bytes of names in a reply. With [`SurveyQuery::ENTRIES_MAX`] entries in each other list, a reply fits one
+/// The most bytes of names in a reply. With [`SurveyQuery::REPLY_ENTRIES_MAX`] entries in each other list, a reply fits one
 /// membership message of 65,507 bytes.
 const NAMES_BYTES_MAX: usize = 24 << 10;
 /// The separator between the parts of a combined key in its name.
@@ -26,10 +26,10 @@ const KEY_PART_SEPARATOR: &str = " + ";
 pub struct SurveyQuery {
     /// The rules and keys whose names and requests in flight are wanted.
     pub keys: Vec<(u64, u128)>,
-    /// The [`search_term`]s of names, or of parts of combined names, whose keys are wanted.
-    pub search_terms: Vec<u128>,
+    /// The [`hash_search_term`]s of names, or of parts of combined names, whose keys are wanted.
+    pub search_term_hashes: Vec<u128>,
     /// The number of most denied keys, and of busiest keys, to return.
-    pub top_count: u16,
+    pub top_key_count: u16,
     /// An override to apply before answering.
     pub new_override: Option<(OverrideKind, Override)>,
 }
@@ -38,26 +38,26 @@ pub struct SurveyQuery {
 #[derive(Clone, Debug, Default, Encode, Decode)]
 pub struct PeerReply {
     /// The requests admitted since the node started.
-    pub admitted: u64,
+    pub admitted_request_total: u64,
     /// The requests denied since the node started.
-    pub denied: u64,
+    pub denied_request_total: u64,
     /// Whether the query's override was rejected because the table is full or it could not be saved.
     pub is_override_rejected: bool,
     /// The names of the queried keys.
-    pub names: Vec<(u128, String)>,
+    pub key_names: Vec<(u128, String)>,
     /// The keys that match the search.
     pub matching_keys: Vec<u128>,
     /// The most denied keys.
     pub denials: Vec<KeyDenials>,
     /// The load of the queried keys, followed by that of the busiest keys.
-    pub requests: Vec<KeyRequests>,
+    pub key_loads: Vec<KeyLoad>,
 }
 
 /// The denials of one key by one limit on one node.
 #[derive(Clone, Copy, Debug, Encode, Decode)]
 pub struct KeyDenials {
     /// The [`tier_id`] of the rule.
-    pub rule: u64,
+    pub rule_id: u64,
     /// The key hash.
     pub key: u128,
     /// The start and the end of the window, as in [`super::denied_keys::DeniedKey`].
@@ -68,9 +68,9 @@ pub struct KeyDenials {
 
 /// The use of a bucket, a concurrency limit and a queue by one key on one node.
 #[derive(Clone, Copy, Debug, Encode, Decode)]
-pub struct KeyRequests {
+pub struct KeyLoad {
     /// The [`tier_id`] of the rule.
-    pub rule: u64,
+    pub rule_id: u64,
     /// The key hash.
     pub key: u128,
     /// Requests in flight.
@@ -83,7 +83,7 @@ pub struct KeyRequests {
 
 /// Returns the hash that replaces `text` in a search, because an operator may search for a credential.
 #[must_use]
-pub fn search_term(text: &str) -> u128 {
+pub fn hash_search_term(text: &str) -> u128 {
     SipHasher24::new_with_key(b"weir name search")
         .hash(text.as_bytes())
         .as_u128()
@@ -93,12 +93,12 @@ impl SurveyQuery {
     /// The most keys in a query.
     pub const KEYS_MAX: usize = 1_000;
     /// The most entries in each list of a reply, except for names.
-    pub const ENTRIES_MAX: u16 = 300;
+    pub const REPLY_ENTRIES_MAX: u16 = 300;
 
     /// Returns whether `name`, or a part of it, is searched for.
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
-        let is_wanted = |text: &str| self.search_terms.contains(&search_term(text));
+        let is_wanted = |text: &str| self.search_term_hashes.contains(&hash_search_term(text));
         let mut parts = name
             .split(KEY_PART_SEPARATOR)
             .flat_map(|part| part.split(", credential "));
@@ -111,7 +111,7 @@ impl SurveyQuery {
         let mut query = self.clone();
         query.keys.truncate(Self::KEYS_MAX);
         if !has_names {
-            query.search_terms.clear();
+            query.search_term_hashes.clear();
             query.new_override.iter_mut().for_each(|(_, it)| it.remove_name());
         }
         encode(&query)
@@ -122,7 +122,7 @@ impl SurveyQuery {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         decode(bytes).filter(|it: &Self| {
             let change = it.new_override.as_ref();
-            it.keys.len().max(it.search_terms.len()) <= Self::KEYS_MAX
+            it.keys.len().max(it.search_term_hashes.len()) <= Self::KEYS_MAX
                 && change.is_none_or(|(_, it)| it.is_valid())
         })
     }
@@ -133,7 +133,7 @@ impl PeerReply {
     #[must_use]
     pub fn encode(mut self, has_names: bool) -> Vec<u8> {
         let mut bytes = 0;
-        self.names.retain(|(_, name)| {
+        self.key_names.retain(|(_, name)| {
             bytes += name.len() + size_of::<u128>() + 4;
             has_names && bytes <= NAMES_BYTES_MAX
         });
@@ -164,14 +164,14 @@ impl Clients<'_> {
     pub fn answer_query(self, query: &SurveyQuery, now: UnixMillis) -> PeerReply {
         let mut reply = PeerReply::default();
         if let Some((kind, record)) = &query.new_override {
-            reply.is_override_rejected = !self.merge(*kind, record.clone(), now);
+            reply.is_override_rejected = !self.merge_override(*kind, record.clone(), now);
         }
-        if !query.search_terms.is_empty() {
+        if !query.search_term_hashes.is_empty() {
             let keys = self.limiter.names().find(|name| query.matches(name));
-            let first_keys = keys.iter().take(SurveyQuery::ENTRIES_MAX.into());
+            let first_keys = keys.iter().take(SurveyQuery::REPLY_ENTRIES_MAX.into());
             reply.matching_keys = first_keys.map(|key| key.0).collect();
         }
-        if query.keys.is_empty() && query.top_count == 0 {
+        if query.keys.is_empty() && query.top_key_count == 0 {
             return reply;
         }
         let rules = self.limiter.rules();
@@ -181,9 +181,10 @@ impl Clients<'_> {
         let public: HashSet<_> = public.filter_map(|(index, _)| ids.get(&index)).collect();
         let named = query.keys.iter().filter(|(rule, _)| public.contains(rule));
         let name = |&(_, key): &(u64, u128)| Some((key, self.limiter.names().name(KeyHash(key))?));
-        reply.names = named.filter_map(name).collect();
-        reply.denials = self.most_denied_keys(&ids, query.top_count.min(SurveyQuery::ENTRIES_MAX), now);
-        reply.requests = self.busiest_keys(&ids, query, now);
+        reply.key_names = named.filter_map(name).collect();
+        reply.denials =
+            self.most_denied_keys(&ids, query.top_key_count.min(SurveyQuery::REPLY_ENTRIES_MAX), now);
+        reply.key_loads = self.busiest_keys(&ids, query, now);
         reply
     }
 
@@ -192,7 +193,7 @@ impl Clients<'_> {
         denied.sort_unstable_by_key(|it| Reverse(it.count));
         let entries = denied.iter().filter_map(|it| {
             Some(KeyDenials {
-                rule: *ids.get(&it.rule)?,
+                rule_id: *ids.get(&it.rule)?,
                 key: it.key.0,
                 window: (it.window.start.0, it.window.end.0),
                 count: it.count,
@@ -201,17 +202,12 @@ impl Clients<'_> {
         entries.take(count.into()).collect()
     }
 
-    fn busiest_keys(
-        self,
-        ids: &HashMap<usize, u64>,
-        query: &SurveyQuery,
-        now: UnixMillis,
-    ) -> Vec<KeyRequests> {
+    fn busiest_keys(self, ids: &HashMap<usize, u64>, query: &SurveyQuery, now: UnixMillis) -> Vec<KeyLoad> {
         let wanted: HashSet<_> = query.keys.iter().copied().collect();
         let loads = self.limiter.key_loads().into_iter().filter_map(|load| {
             let rule = *ids.get(&load.rule)?;
             let is_wanted = wanted.contains(&(rule, load.key.0));
-            if !is_wanted && query.top_count == 0 {
+            if !is_wanted && query.top_key_count == 0 {
                 return None;
             }
             let charge = Charge {
@@ -221,8 +217,8 @@ impl Clients<'_> {
             };
             let states = self.limiter.peek(&[charge], now).windows;
             let bucket = states.iter().find(|state| state.is_bucket());
-            let requests = KeyRequests {
-                rule,
+            let requests = KeyLoad {
+                rule_id: rule,
                 key: load.key.0,
                 in_flight: load.slots,
                 queued: load.queued,
@@ -233,7 +229,8 @@ impl Clients<'_> {
         });
         let mut loads: Vec<_> = loads.collect();
         loads.sort_unstable_by_key(|(rank, _)| *rank);
-        let count = (wanted.len() + usize::from(query.top_count)).min(SurveyQuery::ENTRIES_MAX.into());
+        let count =
+            (wanted.len() + usize::from(query.top_key_count)).min(SurveyQuery::REPLY_ENTRIES_MAX.into());
         let top_loads = loads.into_iter().take(count);
         top_loads.map(|(_, requests)| requests).collect()
     }

@@ -16,13 +16,13 @@ pub(super) const OVERRIDE_RETENTION: Duration = Duration::from_secs(35 * 86_400)
 /// The longest valid name in a record. The largest `limits.name_bytes` is below this.
 const NAME_BYTES_MAX: usize = 8192;
 /// The most limits in an override: twelve windows, a bucket and a concurrency limit.
-const LIMITS_MAX: usize = 14;
+const LIMITS_PER_OVERRIDE_MAX: usize = 14;
 
 /// One client under one rule and its tiers. Sorted by key first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct ClientId {
     key: u128,
-    family: u64,
+    rule_family: u64,
 }
 
 impl ClientId {
@@ -31,7 +31,7 @@ impl ClientId {
     pub fn new(family: RuleId, key: KeyHash) -> Self {
         Self {
             key: key.0,
-            family: family.0,
+            rule_family: family.0,
         }
     }
 
@@ -43,8 +43,8 @@ impl ClientId {
 
     /// Returns the ID of the rule.
     #[must_use]
-    pub fn family(self) -> RuleId {
-        RuleId(self.family)
+    pub fn rule_family(self) -> RuleId {
+        RuleId(self.rule_family)
     }
 }
 
@@ -68,7 +68,7 @@ pub struct Override {
     pub name: String,
     pub(super) written_at_millis: u64,
     /// The end of the override in Unix milliseconds. Zero for a removal.
-    pub(super) until_millis: u64,
+    pub(super) expires_at_millis: u64,
 }
 
 impl Override {
@@ -77,20 +77,20 @@ impl Override {
 
     /// Returns the time of the change.
     #[must_use]
-    pub fn since(&self) -> UnixMillis {
+    pub fn written_at(&self) -> UnixMillis {
         UnixMillis(self.written_at_millis)
     }
 
     /// Returns the time at which the override ends.
     #[must_use]
-    pub fn until(&self) -> UnixMillis {
-        UnixMillis(self.until_millis)
+    pub fn expires_at(&self) -> UnixMillis {
+        UnixMillis(self.expires_at_millis)
     }
 
     /// Returns whether the override applies at `now`.
     #[must_use]
     pub fn is_active(&self, now: UnixMillis) -> bool {
-        self.until() > now
+        self.expires_at() > now
     }
 }
 
@@ -105,7 +105,7 @@ impl Record for Override {
         let rank = |it: &Self| {
             (
                 it.written_at_millis,
-                it.until_millis,
+                it.expires_at_millis,
                 it.limits.to_strings(),
                 it.name.clone(),
             )
@@ -118,15 +118,17 @@ impl Record for Override {
     }
 
     fn is_expired(&self, now: UnixMillis) -> bool {
-        self.until_millis != 0 && self.since().max(self.until()).plus(OVERRIDE_RETENTION) <= now
+        self.expires_at_millis != 0
+            && self.written_at().max(self.expires_at()).plus(OVERRIDE_RETENTION) <= now
     }
 
-    fn end(&self) -> UnixMillis {
-        self.until()
+    fn ends_at(&self) -> UnixMillis {
+        self.expires_at()
     }
 
     fn last_used(&self) -> UnixMillis {
-        self.since().max(UnixMillis(self.until_millis.saturating_sub(1)))
+        self.written_at()
+            .max(UnixMillis(self.expires_at_millis.saturating_sub(1)))
     }
 
     fn is_valid(&self) -> bool {
@@ -159,7 +161,7 @@ impl Encode for LimitList {
 impl<Context> Decode<Context> for LimitList {
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let texts = Vec::<String>::decode(decoder)?;
-        if texts.len() > LIMITS_MAX {
+        if texts.len() > LIMITS_PER_OVERRIDE_MAX {
             return Err(DecodeError::Other("too many limits"));
         }
         let limits: Result<_, _> = texts.iter().map(|text| text.parse()).collect();
@@ -177,15 +179,15 @@ pub(super) struct ClientProfile {
     /// The client's name. Empty if it is unknown or a credential.
     pub(super) name: String,
     pub(super) tier: TierHistory,
-    pub(super) expires_millis: u64,
+    pub(super) expires_at_millis: u64,
 }
 
 /// The last change of a client's tier. The latest one wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub(super) struct TierHistory {
-    pub(super) since_millis: u64,
+    pub(super) changed_at_millis: u64,
     pub(super) current: u64,
-    pub(super) previous: u64,
+    pub(super) previous_tier_id: u64,
 }
 
 impl TierHistory {
@@ -194,16 +196,18 @@ impl TierHistory {
         match known {
             Some(known) if known.current == tier.0 => known,
             known => Self {
-                since_millis: known.map_or(now.0, |known| now.0.max(known.since_millis.saturating_add(1))),
+                changed_at_millis: known.map_or(now.0, |known| {
+                    now.0.max(known.changed_at_millis.saturating_add(1))
+                }),
                 current: tier.0,
-                previous: known.map_or(tier.0, |known| known.current),
+                previous_tier_id: known.map_or(tier.0, |known| known.current),
             },
         }
     }
 
     pub(super) fn tier_at(self, time: UnixMillis) -> RuleId {
-        RuleId(if self.since_millis > time.0 {
-            self.previous
+        RuleId(if self.changed_at_millis > time.0 {
+            self.previous_tier_id
         } else {
             self.current
         })
@@ -218,27 +222,27 @@ impl Record for ClientProfile {
     }
 
     fn merge(&mut self, other: Self) -> bool {
-        let before = (self.tier, self.expires_millis);
+        let before = (self.tier, self.expires_at_millis);
         self.tier = self.tier.max(other.tier);
-        self.expires_millis = self.expires_millis.max(other.expires_millis);
+        self.expires_at_millis = self.expires_at_millis.max(other.expires_at_millis);
         // Nodes can truncate names differently.
         let has_better_name = (other.name.len(), &other.name) > (self.name.len(), &self.name);
         if has_better_name {
             self.name = other.name;
         }
-        has_better_name || before != (self.tier, self.expires_millis)
+        has_better_name || before != (self.tier, self.expires_at_millis)
     }
 
     fn is_expired(&self, now: UnixMillis) -> bool {
-        self.expires_millis <= now.0
+        self.expires_at_millis <= now.0
     }
 
-    fn end(&self) -> UnixMillis {
-        UnixMillis(self.expires_millis)
+    fn ends_at(&self) -> UnixMillis {
+        UnixMillis(self.expires_at_millis)
     }
 
     fn last_used(&self) -> UnixMillis {
-        self.end()
+        self.ends_at()
     }
 
     fn is_valid(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use weir_rules::{
-    CountBy, Period, PropertiesByRule, Rule, RuleId, RuleIds, RuleProperties, parent_rule_name,
+    CountBy, Period, PropertiesByRule, Rule, RuleId, RuleIdHasher, RuleProperties, parent_rule_name,
 };
 
 /// Parts of header and parameter names that suggest a credential.
@@ -12,11 +12,11 @@ const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secre
 /// The per-client settings from which a rule table is built.
 #[derive(Clone, Default)]
 pub(crate) struct ClientRules {
-    pub(crate) properties: PropertiesByRule,
+    pub(crate) properties_by_rule: PropertiesByRule,
     /// The sorted report periods in the configuration, by rule name. A rule's tiers have the same periods.
     pub(super) reported_periods: HashMap<String, Vec<Period>>,
     /// The [`family_id`]s with a runtime limit that is active, or was in a window that is still needed.
-    pub(crate) families_with_limits: BTreeSet<RuleId>,
+    pub(crate) families_with_limit_overrides: BTreeSet<RuleId>,
     /// The [`family_id`]s with an active or recent operator ban.
     pub(crate) families_with_bans: BTreeSet<RuleId>,
 }
@@ -24,7 +24,7 @@ pub(crate) struct ClientRules {
 impl ClientRules {
     pub(super) fn new(configured: &[Rule], traits: PropertiesByRule) -> Self {
         let mut new = Self {
-            properties: traits,
+            properties_by_rule: traits,
             ..Self::default()
         };
         for rule in configured {
@@ -49,20 +49,23 @@ impl ClientRules {
     }
 
     pub(crate) fn properties_of(&self, rule: &Rule) -> RuleProperties {
-        self.properties.get(&rule.name).copied().unwrap_or_default()
+        self.properties_by_rule
+            .get(&rule.name)
+            .copied()
+            .unwrap_or_default()
     }
 }
 
 /// Returns the ID that a rule and all its tiers have in common.
 #[must_use]
 pub fn family_id(rule: &Rule) -> RuleId {
-    RuleIds::for_parent_rule(rule).id("clients")
+    RuleIdHasher::for_parent_rule(rule).id("clients")
 }
 
 /// Returns the ID by which nodes refer to one rule or tier.
 #[must_use]
 pub fn tier_id(rule: &Rule) -> RuleId {
-    RuleIds::for_rule(rule).id("tier")
+    RuleIdHasher::for_rule(rule).id("tier")
 }
 
 /// Returns whether the values of `count_by` are likely to be credentials, judging by its name.

@@ -19,7 +19,7 @@ pub(crate) struct ClientStore {
     pub(super) bans: RecordTable<Override>,
     pub(super) profiles: RecordTable<ClientProfile>,
     /// Whether any rule records the name and tier of every client.
-    pub(super) has_tracked_rules: AtomicBool,
+    pub(super) has_client_tracking_rules: AtomicBool,
 }
 
 impl ClientStore {
@@ -35,7 +35,7 @@ impl ClientStore {
             limits: RecordTable::new(32, 2 * OVERRIDES_MAX),
             bans: RecordTable::new(32, 2 * OVERRIDES_MAX),
             profiles: RecordTable::new(256, rows as usize + DENIED_CLIENT_NAMES_MAX),
-            has_tracked_rules: AtomicBool::new(false),
+            has_client_tracking_rules: AtomicBool::new(false),
         }
     }
 
@@ -69,14 +69,14 @@ impl ClientStore {
     }
 
     /// Returns a number that changes with the runtime limits of any client.
-    pub(crate) fn limits_version(&self) -> u64 {
-        self.limits.head()
+    pub(crate) fn limit_overrides_version(&self) -> u64 {
+        self.limits.latest_version()
     }
 
     /// Calls `visit` for every active override.
     pub(crate) fn for_each(&self, kind: OverrideKind, now: UnixMillis, mut visit: impl FnMut(&Override)) {
         let table = self.overrides(kind);
-        if table.overridden_rules.is_unused() {
+        if table.overridden_rules.is_empty() {
             return;
         }
         table.for_each(|it| {
@@ -94,7 +94,7 @@ impl ClientStore {
 
     /// Returns the start and the end of the active operator ban of `client`.
     pub(crate) fn ban(&self, client: ClientId, now: UnixMillis) -> Option<(UnixMillis, UnixMillis)> {
-        let span = self.bans.get(client, |it| (it.since(), it.until()));
+        let span = self.bans.get(client, |it| (it.written_at(), it.expires_at()));
         span.filter(|(_, until)| *until > now)
     }
 }

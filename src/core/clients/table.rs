@@ -17,7 +17,7 @@ const BATCH_ENTRIES_MAX: usize = 64;
 /// The most memory that decoding one record may allocate.
 const RECORD_BYTES_MAX: usize = 16 << 10;
 /// The source of a change that this node made.
-pub(super) const LOCAL_SOURCE: u64 = 0;
+pub(super) const LOCAL_SOURCE_ID: u64 = 0;
 
 /// A value of a state-based CRDT.
 pub(super) trait Record: Clone + Encode + Decode<()> + Send + Sync {
@@ -29,7 +29,7 @@ pub(super) trait Record: Clone + Encode + Decode<()> + Send + Sync {
     fn merge(&mut self, other: Self) -> bool;
     fn is_expired(&self, now: UnixMillis) -> bool;
     /// Returns the time from which the record no longer applies, and may be evicted.
-    fn end(&self) -> UnixMillis;
+    fn ends_at(&self) -> UnixMillis;
     /// Returns the last time at which this record, or the one that it replaced, can have applied.
     fn last_used(&self) -> UnixMillis;
     /// Checks the bounds of a record from a peer.
@@ -40,7 +40,7 @@ pub(super) trait Record: Clone + Encode + Decode<()> + Send + Sync {
 /// The change log of a table, as used by replication and snapshots.
 pub(crate) trait RecordStream {
     /// Returns the version of the newest change.
-    fn head(&self) -> u64;
+    fn latest_version(&self) -> u64;
     /// Encodes the records whose versions follow `versions.start`, up to and including `versions.end`. Returns them with the
     /// last version that they cover.
     fn read(&self, versions: Range<u64>, options: ReadOptions) -> (Vec<u8>, u64);
@@ -75,7 +75,7 @@ struct StoredRecord<R> {
 impl<R: Record> StoredRecord<R> {
     fn new(record: R) -> Self {
         Self {
-            is_tombstone: record.end() < record.last_used(),
+            is_tombstone: record.ends_at() < record.last_used(),
             record,
             version: 0,
             is_active: false,
@@ -85,7 +85,7 @@ impl<R: Record> StoredRecord<R> {
     /// Returns the position of an ended record in the order of eviction: tombstones last, and otherwise the oldest first.
     fn eviction_rank(&self, now: UnixMillis) -> Option<(bool, UnixMillis, ClientId)> {
         let record = &self.record;
-        (record.end() <= now).then(|| (self.is_tombstone, record.last_used(), record.client()))
+        (record.ends_at() <= now).then(|| (self.is_tombstone, record.last_used(), record.client()))
     }
 }
 
@@ -93,8 +93,8 @@ impl<R: Record> StoredRecord<R> {
 pub(super) struct RecordTable<R> {
     shards: Box<[RwLock<Shard<R>>]>,
     /// The client and the source of each record, by version.
-    log: Mutex<BTreeMap<u64, (ClientId, u64)>>,
-    head: AtomicU64,
+    change_log: Mutex<BTreeMap<u64, (ClientId, u64)>>,
+    latest_version: AtomicU64,
     len: AtomicUsize,
     len_max: usize,
     pub(super) overridden_rules: OverriddenRules,
@@ -104,8 +104,8 @@ impl<R: Record> RecordTable<R> {
     pub(super) fn new(shards: usize, len_max: usize) -> Self {
         Self {
             shards: (0..shards).map(|_| RwLock::default()).collect(),
-            log: Mutex::default(),
-            head: AtomicU64::new(0),
+            change_log: Mutex::default(),
+            latest_version: AtomicU64::new(0),
             len: AtomicUsize::new(0),
             len_max,
             overridden_rules: OverriddenRules::default(),
@@ -118,27 +118,27 @@ impl<R: Record> RecordTable<R> {
 
     /// Calls `map` with the record of `client`, if there is one.
     pub(super) fn get<T>(&self, client: ClientId, map: impl FnOnce(&R) -> T) -> Option<T> {
-        let shard = read(self.shard(client.key()));
+        let shard = read_lock(self.shard(client.key()));
         shard.get(&client).map(|entry| map(&entry.record))
     }
 
     /// Returns the first `Some` that `map` returns for the records of `key` under all rules.
     pub(super) fn find_by_key<T>(&self, key: KeyHash, map: impl Fn(&R) -> Option<T>) -> Option<T> {
         let all = ClientId::new(RuleId(0), key)..=ClientId::new(RuleId(u64::MAX), key);
-        let shard = read(self.shard(key));
+        let shard = read_lock(self.shard(key));
         shard.range(all).find_map(|(_, entry)| map(&entry.record))
     }
 
     pub(super) fn for_each(&self, mut visit: impl FnMut(&R)) {
         for shard in &self.shards {
-            read(shard).values().for_each(|entry| visit(&entry.record));
+            read_lock(shard).values().for_each(|entry| visit(&entry.record));
         }
     }
 
     /// Like [`RecordTable::for_each`], without the records that had ended at their last change or sweep.
     pub(super) fn for_each_active(&self, mut visit: impl FnMut(&R)) {
         for shard in &self.shards {
-            let shard = read(shard);
+            let shard = read_lock(shard);
             let active = shard.values().filter(|entry| entry.is_active);
             active.for_each(|entry| visit(&entry.record));
         }
@@ -150,20 +150,20 @@ impl<R: Record> RecordTable<R> {
             return true;
         }
         let (client, mut new) = (record.client(), StoredRecord::new(record));
-        let mut shard = write(self.shard(client.key()));
+        let mut shard = write_lock(self.shard(client.key()));
         if let Some(known) = shard.get_mut(&client) {
-            let latest_end = known.record.end().max(new.record.end());
+            let latest_end = known.record.ends_at().max(new.record.ends_at());
             let is_changed = known.record.merge(new.record);
-            known.is_tombstone |= new.is_tombstone || known.record.end() < latest_end;
+            known.is_tombstone |= new.is_tombstone || known.record.ends_at() < latest_end;
             if is_changed {
                 // The result can contain more than the source sent, so it goes to every peer.
-                known.version = self.append_to_log(Some(known.version), client, LOCAL_SOURCE);
+                known.version = self.append_to_log(Some(known.version), client, LOCAL_SOURCE_ID);
                 let last_used = if known.is_active {
                     now
                 } else {
                     known.record.last_used()
                 };
-                self.update_state(known, last_used, now);
+                self.update_active_flag(known, last_used, now);
             }
             return true;
         }
@@ -188,7 +188,7 @@ impl<R: Record> RecordTable<R> {
         self.len.fetch_add(1, Relaxed);
         new.version = self.append_to_log(None, client, source);
         let last_used = new.record.last_used();
-        self.update_state(&mut new, last_used, now);
+        self.update_active_flag(&mut new, last_used, now);
         shard.insert(client, new);
         true
     }
@@ -196,44 +196,46 @@ impl<R: Record> RecordTable<R> {
     /// Returns the oldest override of a rule that this node does not have. It is evicted last, because the rule may still
     /// arrive.
     fn oldest_of_unknown_rule(&self, shard: &Shard<R>) -> Option<ClientId> {
-        let configured = R::IS_OVERRIDE.then(|| self.overridden_rules.configured())?;
+        let configured = R::IS_OVERRIDE.then(|| self.overridden_rules.configured_families())?;
         let orphans = shard
             .iter()
-            .filter(|(client, _)| !configured.contains(&client.family()));
+            .filter(|(client, _)| !configured.contains(&client.rule_family()));
         orphans
             .min_by_key(|(_, entry)| entry.version)
             .map(|(client, _)| *client)
     }
 
     /// Updates [`StoredRecord::is_active`] and the families. `last_used` applies if the record has ended.
-    fn update_state(&self, entry: &mut StoredRecord<R>, last_used: UnixMillis, now: UnixMillis) {
-        let (family, is_active) = (entry.record.client().family(), entry.record.end() > now);
+    fn update_active_flag(&self, entry: &mut StoredRecord<R>, last_used: UnixMillis, now: UnixMillis) {
+        let (family, is_active) = (entry.record.client().rule_family(), entry.record.ends_at() > now);
         match (std::mem::replace(&mut entry.is_active, is_active), is_active) {
             _ if !R::IS_OVERRIDE => {}
             (true, true) => {}
             (false, true) => self.overridden_rules.record_activated(family),
-            (was_active, false) => self.overridden_rules.record_ended(family, was_active, last_used),
+            (was_active, false) => self
+                .overridden_rules
+                .record_override_ended(family, was_active, last_used),
         }
     }
 
     fn append_to_log(&self, replaced: Option<u64>, client: ClientId, source: u64) -> u64 {
-        let mut log = self.log();
+        let mut log = self.change_log();
         if let Some(replaced) = replaced {
             log.remove(&replaced);
         }
-        let version = self.head.fetch_add(1, SeqCst) + 1;
+        let version = self.latest_version.fetch_add(1, SeqCst) + 1;
         log.insert(version, (client, source));
         version
     }
 
     /// Accounts for an `entry` that leaves its shard.
     fn record_removal(&self, entry: &StoredRecord<R>, now: UnixMillis) {
-        self.log().remove(&entry.version);
+        self.change_log().remove(&entry.version);
         self.len.fetch_sub(1, Relaxed);
         if R::IS_OVERRIDE && entry.is_active {
-            let (family, last_used) = (entry.record.client().family(), entry.record.last_used());
+            let (family, last_used) = (entry.record.client().rule_family(), entry.record.last_used());
             self.overridden_rules
-                .record_ended(family, true, last_used.min(now));
+                .record_override_ended(family, true, last_used.min(now));
         }
     }
 
@@ -241,20 +243,20 @@ impl<R: Record> RecordTable<R> {
         &self.shards[key.0 as usize % self.shards.len()]
     }
 
-    fn log(&self) -> MutexGuard<'_, BTreeMap<u64, (ClientId, u64)>> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    fn change_log(&self) -> MutexGuard<'_, BTreeMap<u64, (ClientId, u64)>> {
+        self.change_log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl<R: Record> RecordStream for RecordTable<R> {
-    fn head(&self) -> u64 {
-        self.head.load(SeqCst)
+    fn latest_version(&self) -> u64 {
+        self.latest_version.load(SeqCst)
     }
 
     fn read(&self, versions: Range<u64>, options: ReadOptions) -> (Vec<u8>, u64) {
         let range = (Bound::Excluded(versions.start), Bound::Included(versions.end));
         let entries: Vec<_> = {
-            let log = self.log();
+            let log = self.change_log();
             let entries = log.range(range).take(BATCH_ENTRIES_MAX);
             entries.map(|(version, entry)| (*version, *entry)).collect()
         };
@@ -298,12 +300,12 @@ impl<R: Record> RecordStream for RecordTable<R> {
         if self.len() == 0 {
             return;
         }
-        write(&self.shards[round % self.shards.len()]).retain(|_, entry| {
+        write_lock(&self.shards[round % self.shards.len()]).retain(|_, entry| {
             let (is_expired, last_used) = (entry.record.is_expired(now), entry.record.last_used());
             if is_expired {
                 self.record_removal(entry, now);
-            } else if entry.is_active != (entry.record.end() > now) {
-                self.update_state(entry, last_used, now);
+            } else if entry.is_active != (entry.record.ends_at() > now) {
+                self.update_active_flag(entry, last_used, now);
             }
             !is_expired
         });
@@ -311,10 +313,10 @@ impl<R: Record> RecordStream for RecordTable<R> {
 }
 
 // A panic under one of these locks leaves every record whole.
-fn read<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
+fn read_lock<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
     lock.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
+fn write_lock<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
     lock.write().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,7 +4,7 @@
 //! describe these rows, so that a report needs no configuration for a finished window:
 //!
 //! - A **label** stores the name of a tier, or the period of a meter, under its ID.
-//! - A [`MeterInfo`] stores the tier and the limit of one window of a meter. A client with another tier or limit has its own.
+//! - A [`MeterTierAndLimit`] stores the tier and the limit of one window of a meter. A client with another tier or limit has its own.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use weir_rules::{KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, Wi
 
 use super::meter::{MeteredPeriod, UsageMeter};
 use super::record::{ClientId, ClientProfile, TierHistory};
-use super::table::LOCAL_SOURCE;
+use super::table::LOCAL_SOURCE_ID;
 use super::{Clients, parent_rule_name};
 use crate::decide::{Charge, Decision, Reservation};
 
 /// The tier and the limit of the last request in a meter row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MeterInfo {
+pub struct MeterTierAndLimit {
     /// The [`tier_id`](super::tier_id).
     pub tier: RuleId,
     /// The limit. Zero if the rule has no window for the row's period.
@@ -29,7 +29,7 @@ pub struct MeterInfo {
 impl Clients<'_> {
     /// Returns whether the rule at `index` records usage for reports.
     #[must_use]
-    pub fn is_metered(self, index: usize) -> bool {
+    pub fn is_rule_metered(self, index: usize) -> bool {
         self.limiter.table().meter(index).is_some()
     }
 
@@ -52,16 +52,16 @@ impl Clients<'_> {
             let state = states
                 .find(|state| state.rule == charge.rule && state.is_window() && state.period == it.period);
             let row = RowKey {
-                rule: it.id,
+                rule: it.counter_id,
                 window: state.map_or_else(|| it.period.window_at(now), |state| state.window),
                 key: charge.key,
             };
             // A finished window of one second is not worth exporting.
             if it.period.nominal() > Duration::from_secs(1) {
-                self.write_metadata(meter, it, &row, now);
+                self.write_meter_metadata(meter, it, &row, now);
             }
             match &mut reservation {
-                Some(reservation) => reservation.add_meter(charge, row),
+                Some(reservation) => reservation.add_usage_meter(charge, row),
                 None => {
                     self.limiter.counters().add(&row, charge.hits.get().into(), now);
                 }
@@ -70,38 +70,42 @@ impl Clients<'_> {
     }
 
     /// Writes the labels, tier and limit of `row` if they are missing or outdated.
-    fn write_metadata(self, meter: &UsageMeter, it: &MeteredPeriod, row: &RowKey, now: UnixMillis) {
+    fn write_meter_metadata(self, meter: &UsageMeter, it: &MeteredPeriod, row: &RowKey, now: UnixMillis) {
         let (profiles, window, family) = (&self.store().profiles, row.window, meter.parent_rule);
-        let write = |client, name: String, info: MeterInfo| {
-            let next = profiles.get(client, |known| known.tier.since_millis.saturating_add(1));
+        let write = |client, name: String, info: MeterTierAndLimit| {
+            let next = profiles.get(client, |known| known.tier.changed_at_millis.saturating_add(1));
             let profile = ClientProfile {
                 client,
                 name,
                 tier: TierHistory {
-                    since_millis: now.0.max(next.unwrap_or(0)),
+                    changed_at_millis: now.0.max(next.unwrap_or(0)),
                     current: info.tier.0,
-                    previous: info.limit,
+                    previous_tier_id: info.limit,
                 },
-                expires_millis: self.limiter.counters().until(row.rule, window).0,
+                expires_at_millis: self.limiter.counters().until(row.rule, window).0,
             };
-            profiles.merge(profile, LOCAL_SOURCE, now);
+            profiles.merge(profile, LOCAL_SOURCE_ID, now);
         };
         let policy = || {
             it.limit_schedule
                 .as_ref()
-                .map(|schedule| schedule.at(window.start))
+                .map(|schedule| schedule.policy_at(window.start))
         };
-        let info = |own: Option<u64>| MeterInfo {
+        let info = |own: Option<u64>| MeterTierAndLimit {
             tier: meter.tier,
             limit: own.or_else(|| Some(policy()?.limit)).unwrap_or(0),
         };
         if it.metadata_valid_until.load(Relaxed) != window.end.0 {
             it.metadata_valid_until.store(window.end.0, Relaxed);
-            write(label_key(family, meter.tier), meter.name.clone(), info(None));
-            write(label_key(family, it.id), it.period.to_string(), info(None));
+            write(label_key(family, meter.tier), meter.rule_name.clone(), info(None));
+            write(
+                label_key(family, it.counter_id),
+                it.period.to_string(),
+                info(None),
+            );
             if !it.uses_parent_rows {
                 write(
-                    info_key(family, row.rule, window, KeyHash(0)),
+                    meter_record_id(family, row.rule, window, KeyHash(0)),
                     String::new(),
                     info(None),
                 );
@@ -110,7 +114,7 @@ impl Clients<'_> {
         if it
             .limit_schedule
             .as_ref()
-            .is_some_and(|schedule| schedule.has_key_limits)
+            .is_some_and(|schedule| schedule.has_per_key_limits)
         {
             let (client, last) = (
                 ClientId::new(family, row.key),
@@ -118,8 +122,8 @@ impl Clients<'_> {
             );
             let own = self.store().window_limit(client, it.period, last);
             let own = own.filter(|_| policy().is_some_and(|policy| policy.mode != SyncMode::Bounded));
-            let record = info_key(family, row.rule, window, row.key);
-            let known = self.read_info(record);
+            let record = meter_record_id(family, row.rule, window, row.key);
+            let known = self.read_tier_and_limit(record);
             if known.map_or(it.uses_parent_rows || own.is_some(), |known| known != info(own)) {
                 write(record, String::new(), info(own));
             }
@@ -144,7 +148,7 @@ impl Clients<'_> {
 
     /// Returns the recorded tier name or meter period for `id` in the rule `family`.
     #[must_use]
-    pub fn label(self, family: RuleId, id: RuleId) -> Option<String> {
+    pub fn tier_or_period_label(self, family: RuleId, id: RuleId) -> Option<String> {
         let name = self
             .store()
             .profiles
@@ -154,15 +158,15 @@ impl Clients<'_> {
 
     /// Returns the recorded tier and limit of a meter `row` of the rule `family`.
     #[must_use]
-    pub fn meter_info(self, family: RuleId, row: &RowKey) -> Option<MeterInfo> {
-        let read = |key| self.read_info(info_key(family, row.rule, row.window, key));
+    pub fn meter_tier_and_limit(self, family: RuleId, row: &RowKey) -> Option<MeterTierAndLimit> {
+        let read = |key| self.read_tier_and_limit(meter_record_id(family, row.rule, row.window, key));
         read(row.key).or_else(|| read(KeyHash(0)))
     }
 
-    fn read_info(self, record: ClientId) -> Option<MeterInfo> {
-        self.store().profiles.get(record, |it| MeterInfo {
+    fn read_tier_and_limit(self, record: ClientId) -> Option<MeterTierAndLimit> {
+        self.store().profiles.get(record, |it| MeterTierAndLimit {
             tier: RuleId(it.tier.current),
-            limit: it.tier.previous,
+            limit: it.tier.previous_tier_id,
         })
     }
 }
@@ -171,8 +175,8 @@ fn label_key(family: RuleId, id: RuleId) -> ClientId {
     ClientId::new(family, KeyHash(id.0.into()))
 }
 
-/// Returns the record ID of a [`MeterInfo`]. The default for all clients has the key zero.
-fn info_key(family: RuleId, meter: RuleId, window: Window, key: KeyHash) -> ClientId {
+/// Returns the record ID of a [`MeterTierAndLimit`]. The default for all clients has the key zero.
+fn meter_record_id(family: RuleId, meter: RuleId, window: Window, key: KeyHash) -> ClientId {
     ClientId::new(
         family,
         KeyHash(key.0 ^ (u128::from(meter.0) << 64 | u128::from(window.start.0))),

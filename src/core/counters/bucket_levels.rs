@@ -27,7 +27,7 @@ impl<'a> Registers<'a> {
     pub(crate) fn load_balance(self, shape: PoolShape, now: UnixMillis) -> Balance {
         let mut balance = Balance::default();
         balance.refill(shape, 0, now);
-        balance.merge(shape, self.level(now));
+        balance.merge(shape, self.bucket_level(now));
         balance
     }
 
@@ -41,11 +41,11 @@ impl<'a> Registers<'a> {
     ) {
         let full_at = balance.without_holds().full_at(shape);
         if std::mem::take(&mut balance.needs_new_epoch) {
-            self.begin_epoch(full_at, now);
-            balance.saved_level = self.level(now);
+            self.begin_reset_epoch(full_at, now);
+            balance.saved_level = self.bucket_level(now);
         }
         if full_at > balance.saved_level.full_at && full_at > now.plus(horizon) {
-            self.lower_level(full_at, shape.fill_time(), now);
+            self.lower_bucket_level(full_at, shape.fill_time(), now);
             balance.saved_level.full_at = full_at;
         }
     }
@@ -66,7 +66,7 @@ mod tests {
     const END: UnixMillis = UnixMillis(START.0 + 10_000);
     const BUCKET_SHAPE: PoolShape = PoolShape {
         capacity: 30,
-        rate: 1,
+        tokens_per_period: 1,
         period_millis: 1_000,
     };
 
@@ -96,7 +96,7 @@ mod tests {
         }
 
         /// Returns a node that has received the rows of both, which replication merges by their maximum.
-        fn join(&self, other: &Self) -> Self {
+        fn merged_with(&self, other: &Self) -> Self {
             let joined = Self::with_charges(&[]);
             for Self(counters) in [self, other] {
                 counters.for_each_live(|_, view| assert!(joined.0.raise_register(&view.key, view.own, END)));
@@ -105,11 +105,11 @@ mod tests {
         }
 
         fn level(&self) -> BucketLevel {
-            self.registers().level(END)
+            self.registers().bucket_level(END)
         }
 
         /// Returns the whole seconds until the bucket is full.
-        fn refill_seconds(&self) -> u64 {
+        fn seconds_until_full(&self) -> u64 {
             self.level().full_at.since(END).as_millis().div_ceil(1_000) as u64
         }
     }
@@ -123,16 +123,16 @@ mod tests {
         #[test]
         fn the_merge_is_commutative_associative_and_idempotent(steps in [any_charge_history(), any_charge_history(), any_charge_history()]) {
             let [a, b, c] = steps.map(|steps| Replica::with_charges(&steps));
-            prop_assert_eq!(a.join(&b).level(), b.join(&a).level());
-            prop_assert_eq!(a.join(&b).join(&c).level(), a.join(&b.join(&c)).level());
-            prop_assert_eq!(a.join(&a).level(), a.level());
-            prop_assert_eq!(a.join(&b).join(&b).level(), a.join(&b).level());
+            prop_assert_eq!(a.merged_with(&b).level(), b.merged_with(&a).level());
+            prop_assert_eq!(a.merged_with(&b).merged_with(&c).level(), a.merged_with(&b.merged_with(&c)).level());
+            prop_assert_eq!(a.merged_with(&a).level(), a.level());
+            prop_assert_eq!(a.merged_with(&b).merged_with(&b).level(), a.merged_with(&b).level());
         }
 
         #[test]
         fn without_a_reset_the_emptier_bucket_wins(one in vec(0..500_i64, 0..10), other in vec(0..500_i64, 0..10)) {
             let (one, other) = (Replica::with_charges(&one), Replica::with_charges(&other));
-            prop_assert_eq!(one.join(&other).level(), one.level().max(other.level()));
+            prop_assert_eq!(one.merged_with(&other).level(), one.level().max(other.level()));
         }
 
         #[test]
@@ -140,12 +140,12 @@ mod tests {
             let (replica, copy) = (Replica::with_charges(&steps), Replica::with_charges(&steps[..copied.min(steps.len())]));
             replica.charge(-100_000, END);
             replica.charge(spent, END);
-            prop_assert_eq!(replica.join(&copy).refill_seconds(), spent.unsigned_abs());
+            prop_assert_eq!(replica.merged_with(&copy).seconds_until_full(), spent.unsigned_abs());
         }
     }
 
     #[test]
     fn a_debt_of_many_bursts_is_recorded() {
-        assert_eq!(Replica::with_charges(&[3_000]).refill_seconds(), 2_990);
+        assert_eq!(Replica::with_charges(&[3_000]).seconds_until_full(), 2_990);
     }
 }

@@ -20,15 +20,15 @@ pub(crate) struct LeasedRow {
 }
 
 impl LeasedRow {
-    pub(crate) fn total(&self) -> u64 {
+    pub(crate) fn cluster_hits(&self) -> u64 {
         self.view
             .own
             .saturating_add(self.view.peers.max(self.lease.peer_hits))
     }
 
     /// Returns the hits that remain of the limit.
-    pub(crate) fn remaining(&self) -> u64 {
-        self.effective_limit.saturating_sub(self.total())
+    pub(crate) fn remaining_hits(&self) -> u64 {
+        self.effective_limit.saturating_sub(self.cluster_hits())
     }
 
     /// Returns the hits that remain of the lease.
@@ -45,11 +45,11 @@ impl Counters {
             .filter(|view| view.mode == Some(SyncMode::Gossip))?;
         let carried = view
             .slides()
-            .then(|| self.carryover_for(&view.key, self.waiting().largest(row).max(1), now));
-        let room = self.count_max(&view.key, view.limit?.saturating_sub(carried.unwrap_or(0)));
+            .then(|| self.carryover_hits_for_cost(&view.key, self.waiting().largest(row).max(1), now));
+        let room = self.gross_hits_max(&view.key, view.limit?.saturating_sub(carried.unwrap_or(0)));
         let explicit = self.lease(row);
         let lease = Lease {
-            ceiling: size::ceiling(explicit, view.peers, room, self.lead().nodes()),
+            ceiling: size::ceiling(explicit, view.peers, room, self.lead().node_count()),
             peer_hits: explicit.map_or(0, |lease| lease.peer_hits),
         };
         Some(LeasedRow {
@@ -61,14 +61,14 @@ impl Counters {
 
     /// Sets the scope of leases. Decisions are not bound by leases until this is called.
     pub fn set_lead(&self, scope: LeaseScope) {
-        self.lease_params.scope.store(scope.to_bits(), Relaxed);
+        self.lease_params.lease_scope_bits.store(scope.to_bits(), Relaxed);
     }
 
     /// Returns the scope of leases, which says whether decisions are bound by them.
     #[inline]
     #[must_use]
     pub fn lead(&self) -> LeaseScope {
-        LeaseScope::from_bits(self.lease_params.scope.load(Relaxed))
+        LeaseScope::from_bits(self.lease_params.lease_scope_bits.load(Relaxed))
     }
 
     /// Returns the measured round-trip time to the slowest reachable peer; zero without peers.
@@ -85,22 +85,24 @@ impl Counters {
     /// Returns when a request was last decided without the lease that it needed.
     #[must_use]
     pub fn last_lease_timeout(&self) -> Option<UnixMillis> {
-        Some(UnixMillis(self.lease_params.timed_out_at.load(Relaxed))).filter(|at| at.0 > 0)
+        Some(UnixMillis(self.lease_params.last_wait_timeout_at.load(Relaxed))).filter(|at| at.0 > 0)
     }
 
     pub(crate) fn record_lease_timeout(&self, now: UnixMillis) {
-        self.lease_params.timed_out_at.store(now.0, Relaxed);
+        self.lease_params.last_wait_timeout_at.store(now.0, Relaxed);
     }
 
     /// Sets whether leased hits in the first half of a limit are replicated only with the next tick.
-    pub(crate) fn set_batching(&self, batches: bool) {
-        self.lease_params.batches_below_half_limit.store(batches, Relaxed);
+    pub(crate) fn set_leased_hit_batching(&self, batches: bool) {
+        self.lease_params
+            .batches_hits_below_half_limit
+            .store(batches, Relaxed);
     }
 
-    /// Returns the value last passed to [`Counters::set_batching`].
+    /// Returns the value last passed to [`Counters::set_leased_hit_batching`].
     #[inline]
-    pub(crate) fn is_batching(&self) -> bool {
-        self.lease_params.batches_below_half_limit.load(Relaxed)
+    pub(crate) fn is_batching_leased_hits(&self) -> bool {
+        self.lease_params.batches_hits_below_half_limit.load(Relaxed)
     }
 
     /// Raises the lease of `row` to `own` hits plus this node's part of the remaining hits.

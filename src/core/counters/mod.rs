@@ -25,7 +25,7 @@ pub struct Counters {
     table: CounterTable,
     pools: Pools,
     client_store: Box<ClientStore>,
-    waiting: Arc<WaitQueues>,
+    wait_queues: Arc<WaitQueues>,
     lease_params: LeaseParams,
     heartbeat: Heartbeat,
 }
@@ -34,13 +34,13 @@ pub struct Counters {
 #[derive(Default)]
 struct LeaseParams {
     /// The lease scope, encoded by [`LeaseScope::to_bits`].
-    scope: AtomicU64,
+    lease_scope_bits: AtomicU64,
     /// The round-trip time to the slowest peer.
     round_trip_micros: AtomicU64,
     /// Leased hits in the first half of a limit are replicated with the next tick.
-    batches_below_half_limit: AtomicBool,
+    batches_hits_below_half_limit: AtomicBool,
     /// When a wait for a lease last timed out, in Unix milliseconds.
-    timed_out_at: AtomicU64,
+    last_wait_timeout_at: AtomicU64,
 }
 
 impl Counters {
@@ -51,7 +51,7 @@ impl Counters {
             table: CounterTable::new(rows, Arc::<WaitQueues>::clone(&waiting)),
             pools: Pools::new(rows),
             client_store: Box::new(ClientStore::new(rows)),
-            waiting,
+            wait_queues: waiting,
             lease_params: LeaseParams::default(),
             heartbeat: Heartbeat::default(),
         }
@@ -69,7 +69,7 @@ impl Counters {
     /// Returns the queues in which requests wait for tokens or leases.
     #[must_use]
     pub fn waiting(&self) -> &Arc<WaitQueues> {
-        &self.waiting
+        &self.wait_queues
     }
 
     /// Returns the gossip thread's heartbeat, which shows until when the counts of peers are current.
@@ -83,7 +83,7 @@ impl Counters {
     /// early.
     #[must_use]
     pub fn bucket_levels_dropped(&self) -> u64 {
-        self.table.levels_dropped() + self.pools().levels_dropped()
+        self.table.dropped_level_count() + self.pools().dropped_level_count()
     }
 }
 

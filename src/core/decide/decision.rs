@@ -4,7 +4,7 @@ use smallvec::SmallVec;
 use weir_rules::{Hits, KeyHash, Period, UnixMillis, Window};
 
 use crate::table::RowRef;
-use crate::table::tokens::Shortfall;
+use crate::table::tokens::TokenShortfall;
 
 /// The cost of a request under one rule, and the key that it is counted for.
 #[derive(Clone, Copy, Debug)]
@@ -143,7 +143,7 @@ impl WindowState {
 
     /// Returns whether the admitted `charge` found this bucket full, or all of these slots free. Such a request records the
     /// name of its key for operators.
-    pub(crate) fn is_first_use(&self, charge: &Charge) -> bool {
+    pub(crate) fn was_pool_unused_before(&self, charge: &Charge) -> bool {
         let cost = if self.is_bucket() {
             charge.hits.get().into()
         } else {
@@ -198,20 +198,20 @@ pub struct Decision {
     pub outcome: Outcome,
     /// The state of every limit that was checked, in the order of the charges.
     pub windows: SmallVec<[WindowState; 4]>,
-    /// How urgently the counted rows must be replicated (see [`weir_rules::SendThresholds::is_due`]).
+    /// How urgently the counted rows must be replicated (see [`weir_rules::GossipSendThresholds::is_due`]).
     pub due: SyncAction,
     /// Whether the request created a row, or was its first hit on this node. The caller then records the name of the key in
     /// [`super::Limiter::names`].
     pub created: bool,
     /// The rows that lack tokens, if nothing else stopped the request. Their limits are not known to be reached, so peers may
     /// have tokens to grant. Empty if the request was admitted, or if tokens would not help. See [`super::Limiter::want`].
-    pub short: SmallVec<[Shortfall; 1]>,
+    pub short: SmallVec<[TokenShortfall; 1]>,
     /// The reason for the denial. Meaningless if the request was admitted.
     pub reason: DenialReason,
 }
 
 /// The marker in [`Decision::short`] of a decision that has not begun, because a rule has limits other than windows.
-const UNDECIDED_MARKER: Shortfall = Shortfall {
+const UNDECIDED_MARKER: TokenShortfall = TokenShortfall {
     row: RowRef {
         slot: u32::MAX,
         epoch: 0,

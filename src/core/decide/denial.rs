@@ -10,9 +10,9 @@ use super::decision::{Decision, DenialReason, Outcome, SyncAction, WindowState};
 use super::window_check::{Quota, ReserveFailure, WindowCheck, seconds_until};
 use crate::counters::Counters;
 use crate::table::RowRef;
-use crate::table::sliding::{self, UsagePair, WindowUsage};
-use crate::table::storage::slot::Counts;
-use crate::table::tokens::Shortfall;
+use crate::table::sliding::{self, AdjacentWindowUsage, WindowUsage};
+use crate::table::storage::slot::RowCounts;
+use crate::table::tokens::TokenShortfall;
 
 /// The `Retry-After` of a request that was denied while hits remain: they are reserved for requests in flight, or other
 /// nodes hold the tokens.
@@ -23,7 +23,7 @@ const TRANSIENT_RETRY_AFTER: Duration = Duration::from_secs(1);
 enum FitResult {
     Fits,
     /// The request lacks only tokens or a lease.
-    NeedsGrant(Shortfall),
+    NeedsGrant(TokenShortfall),
     Denied(DenialReason),
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn build_denial(
     created: bool,
     now: UnixMillis,
 ) -> Decision {
-    let (ReserveFailure::Full(stopped) | ReserveFailure::Contended(stopped)) = stop;
+    let (ReserveFailure::WindowFull(stopped) | ReserveFailure::Contended(stopped)) = stop;
     let mut denier = DenyingWindow {
         index: stopped,
         until: UnixMillis(0),
@@ -57,7 +57,7 @@ pub(crate) fn build_denial(
     for (index, check) in checks.iter().enumerate() {
         let view = WindowView::read(check, counters, now);
         let mut state = view.state(now);
-        let reason = match view.evaluate(counters, (index == stopped).then_some(stop)) {
+        let reason = match view.check_request_fits(counters, (index == stopped).then_some(stop)) {
             FitResult::Fits => None,
             FitResult::NeedsGrant(row) if view.is_leased => {
                 shortfall.push(row);
@@ -95,7 +95,7 @@ pub(crate) fn build_denial(
     if !tokens_help {
         shortfall.clear();
     } else if checks.len() > 1 && !shortfall.is_empty() {
-        add_leased_rows(checks, counters, now, &mut shortfall);
+        add_leased_rows_to_shortfall(checks, counters, now, &mut shortfall);
     }
     Decision {
         outcome: Outcome::Denied { window: denier.index },
@@ -108,22 +108,22 @@ pub(crate) fn build_denial(
 }
 
 /// Adds the other rows in gossip mode to those that a request waits for, so that one round trip obtains all its leases.
-fn add_leased_rows(
+fn add_leased_rows_to_shortfall(
     checks: &[WindowCheck<'_>],
     counters: &Counters,
     now: UnixMillis,
-    shortfall: &mut SmallVec<[Shortfall; 1]>,
+    shortfall: &mut SmallVec<[TokenShortfall; 1]>,
 ) {
     let is_leased = |check: &&WindowCheck<'_>| {
         let start = check.entry.period.window_at(now).start;
-        !check.scope.is_free() && check.entry.schedule.at(start).mode == SyncMode::Gossip
+        !check.scope.is_free() && check.entry.schedule.policy_at(start).mode == SyncMode::Gossip
     };
     for check in checks.iter().filter(is_leased) {
         if let Some(row) = check.find_or_insert_row(counters, now)
             && shortfall.iter().all(|shortfall| shortfall.row != row)
         {
             let hits = check.charge.hits.get().into();
-            shortfall.push(Shortfall { row, hits });
+            shortfall.push(TokenShortfall { row, hits });
         }
     }
     // The order must not depend on which row was short, so that a request keeps its position in the queues.
@@ -148,13 +148,13 @@ pub(crate) fn peek_window(
 }
 
 /// Returns the row of `check` with the unused hits of its lease, if leases apply to it.
-pub(crate) fn unused_lease(
+pub(crate) fn unused_lease_hits(
     check: &WindowCheck<'_>,
     counters: &Counters,
     now: UnixMillis,
-) -> Option<(Shortfall, u64)> {
+) -> Option<(TokenShortfall, u64)> {
     let row = check.find_or_insert_row(counters, now)?;
-    WindowView::read(check, counters, now).unused_lease(row)
+    WindowView::read(check, counters, now).unused_lease_hits(row)
 }
 
 /// Returns when the window of `check` has room again, if settled hits fill it.
@@ -173,15 +173,15 @@ struct WindowView<'a> {
     row: Option<RowRef>,
     /// Whether leases apply to the window.
     is_leased: bool,
-    counts: Counts,
+    counts: RowCounts,
     now: UnixMillis,
 }
 
 impl<'a> WindowView<'a> {
     fn read(check: &'a WindowCheck<'a>, counters: &Counters, now: UnixMillis) -> Self {
-        let group = check.entry.group_at(counters, now);
+        let group = check.entry.row_group_at(counters, now);
         let (window, row, counts) = match group.as_ref() {
-            None => (check.entry.period.window_at(now), None, Counts::default()),
+            None => (check.entry.period.window_at(now), None, RowCounts::default()),
             Some(group) => {
                 let key = check.key(counters, group.window);
                 let (row, counts) = counters.peek(group, group.fingerprint(key));
@@ -204,12 +204,16 @@ impl<'a> WindowView<'a> {
         }
     }
 
-    fn unused_lease(&self, row: RowRef) -> Option<(Shortfall, u64)> {
-        let nodes = self.check.scope.nodes();
+    fn unused_lease_hits(&self, row: RowRef) -> Option<(TokenShortfall, u64)> {
+        let nodes = self.check.scope.node_count();
         let ceiling = self.counts.lease_ceiling(self.quota.count_max, nodes);
         let hits = self.check.charge.hits.get().into();
-        self.is_leased
-            .then(|| (Shortfall { row, hits }, ceiling.saturating_sub(self.counts.own)))
+        self.is_leased.then(|| {
+            (
+                TokenShortfall { row, hits },
+                ceiling.saturating_sub(self.counts.own),
+            )
+        })
     }
 
     /// Returns the state of the window for a request that it does not deny.
@@ -220,26 +224,29 @@ impl<'a> WindowView<'a> {
 
     /// Returns whether the request fits this window. `stop` is how the window stopped the request earlier, if it did. Tokens
     /// that have arrived since do not undo that denial, but the next decision will find them.
-    fn evaluate(&self, counters: &Counters, stop: Option<ReserveFailure>) -> FitResult {
+    fn check_request_fits(&self, counters: &Counters, stop: Option<ReserveFailure>) -> FitResult {
         if self.check.exceeds_limit(self.counts, self.quota) {
             return FitResult::Denied(self.reason_when_full(counters));
         }
         let hits = u64::from(self.check.charge.hits.get());
-        let was_rejected = matches!(stop, Some(ReserveFailure::Full(_)));
+        let was_rejected = matches!(stop, Some(ReserveFailure::WindowFull(_)));
         match (self.row, stop) {
             (Some(row), _)
-                if self.quota.mode == SyncMode::Bounded && (hits > self.counts.tokens() || was_rejected) =>
+                if self.quota.mode == SyncMode::Bounded
+                    && (hits > self.counts.remaining_tokens() || was_rejected) =>
             {
-                FitResult::NeedsGrant(Shortfall { row, hits })
+                FitResult::NeedsGrant(TokenShortfall { row, hits })
             }
             // The limit has room, but the lease has none.
             (Some(row), _) if was_rejected && self.is_leased => {
-                FitResult::NeedsGrant(Shortfall { row, hits })
+                FitResult::NeedsGrant(TokenShortfall { row, hits })
             }
-            (None, Some(ReserveFailure::Full(_))) => FitResult::Denied(DenialReason::Overflow),
+            (None, Some(ReserveFailure::WindowFull(_))) => FitResult::Denied(DenialReason::Overflow),
             (_, Some(ReserveFailure::Contended(_))) => FitResult::Denied(DenialReason::InFlight),
             // The window was full during the decision, and its counts have changed since.
-            (Some(_), Some(ReserveFailure::Full(_))) => FitResult::Denied(self.reason_when_full(counters)),
+            (Some(_), Some(ReserveFailure::WindowFull(_))) => {
+                FitResult::Denied(self.reason_when_full(counters))
+            }
             (_, None) => FitResult::Fits,
         }
     }
@@ -291,11 +298,13 @@ impl<'a> WindowView<'a> {
                 now.plus(TRANSIENT_RETRY_AFTER).min(window.end)
             }
             DenialReason::Limit if check.entry.is_sliding => {
-                let counted = UsagePair {
+                let counted = AdjacentWindowUsage {
                     previous: check.previous_usage(counters, window, quota.mode),
                     current: WindowUsage {
                         hits: counters.net_hits(&check.row_key(counters, window), self.counts.total()),
-                        last_hit_ms: self.row.map_or(0, |row| counters.last_hit(row, window)),
+                        last_hit_offset_ms: self
+                            .row
+                            .map_or(0, |row| counters.last_hit_offset_ms(row, window)),
                     },
                 };
                 let next = check.entry.period.window_at(window.end);

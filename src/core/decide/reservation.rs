@@ -27,7 +27,7 @@ pub struct Reservation {
 
 struct Hold {
     /// The index of the limit's state in [`Decision::windows`](super::Decision::windows).
-    state_index: usize,
+    window_state_index: usize,
     rule_index: usize,
     hits: Hits,
     limit: u64,
@@ -37,22 +37,22 @@ struct Hold {
 
 enum HoldTarget {
     /// The row of a usage report, which gets the cost and has no hold.
-    Meter(RowKey),
+    UsageMeter(RowKey),
     /// `row` has the hold, and `costs` gets the cost. `carried` is the weight of the previous window.
     Window {
         row: RowKey,
-        costs: RowKey,
+        final_cost_row: RowKey,
         carried: u64,
     },
     Bucket(PoolRef),
 }
 
 /// The result of settling one hold.
-pub(crate) struct Settlement {
+pub(crate) struct HoldSettlement {
     /// The index of the limit's state in [`Decision::windows`](super::Decision::windows).
-    pub(crate) state_index: usize,
+    pub(crate) window_state_index: usize,
     pub(crate) held_hits: u64,
-    pub(crate) cost: u64,
+    pub(crate) final_cost: u64,
     pub(crate) limit: u64,
     pub(crate) mode: SyncMode,
     /// The usage of a window afterwards; zero for a bucket.
@@ -71,30 +71,30 @@ impl Reservation {
         }
     }
 
-    /// Adds a hold for the hits of `check`, whose `state` is at `state_index` in the decision.
+    /// Adds a hold for the hits of `check`, whose `state` is at `window_state_index` in the decision.
     pub(crate) fn add_window(&mut self, state_index: usize, check: &WindowCheck<'_>, state: &WindowState) {
         let quota = check.quota(&self.counters, state.window, None, self.admitted_at);
         self.holds.push(Hold {
-            state_index,
+            window_state_index: state_index,
             rule_index: check.charge.rule,
             hits: check.charge.hits,
             limit: state.limit,
             mode: quota.mode,
             target: HoldTarget::Window {
                 row: check.row_key(&self.counters, state.window),
-                costs: RowKey {
+                final_cost_row: RowKey {
                     rule: check.entry.id,
                     window: state.window,
-                    key: check.client_key(&self.counters, state.window),
+                    key: check.main_row_key_hash(&self.counters, state.window),
                 },
                 carried: check.carried_hits(quota, &self.counters, state.window, self.admitted_at),
             },
         });
     }
 
-    pub(crate) fn add_bucket(&mut self, state_index: usize, charge: &Charge, bucket: PoolRef) {
+    pub(crate) fn add_bucket_hold(&mut self, state_index: usize, charge: &Charge, bucket: PoolRef) {
         self.holds.push(Hold {
-            state_index,
+            window_state_index: state_index,
             rule_index: charge.rule,
             hits: charge.hits,
             // A cost beyond the burst becomes debt.
@@ -105,15 +105,15 @@ impl Reservation {
     }
 
     /// Adds the cost of `charge` to a meter `row` at settlement.
-    pub(crate) fn add_meter(&mut self, charge: &Charge, row: RowKey) {
+    pub(crate) fn add_usage_meter(&mut self, charge: &Charge, row: RowKey) {
         self.holds.push(Hold {
             // It has no state in the decision.
-            state_index: usize::MAX,
+            window_state_index: usize::MAX,
             rule_index: charge.rule,
             hits: charge.hits,
             limit: u64::MAX,
             mode: SyncMode::Gossip,
-            target: HoldTarget::Meter(row),
+            target: HoldTarget::UsageMeter(row),
         });
     }
 
@@ -123,14 +123,15 @@ impl Reservation {
     }
 
     /// Settles each hold at the value of `cost` for its rule index and hits. Returns whether replication must be woken.
-    pub(crate) fn settle(
+    pub(crate) fn settle_holds(
         mut self,
         cost: impl Fn(usize, Hits) -> u64,
-        mut report: impl FnMut(&Settlement),
+        mut report: impl FnMut(&HoldSettlement),
     ) -> bool {
         let mut wakes = false;
         for hold in self.holds.drain(..) {
-            let settled = hold.settle(&self.counters, cost(hold.rule_index, hold.hits), self.admitted_at);
+            let settled =
+                hold.settle_with_cost(&self.counters, cost(hold.rule_index, hold.hits), self.admitted_at);
             wakes |= settled.wakes_replication;
             report(&settled);
         }
@@ -142,18 +143,18 @@ impl Drop for Reservation {
     fn drop(&mut self) {
         for hold in self.holds.drain(..) {
             let hits = if self.is_forwarded { hold.hits.get() } else { 0 };
-            hold.settle(&self.counters, hits.into(), self.admitted_at);
+            hold.settle_with_cost(&self.counters, hits.into(), self.admitted_at);
         }
     }
 }
 
 impl Hold {
-    fn settle(&self, counters: &Counters, cost: u64, since: UnixMillis) -> Settlement {
+    fn settle_with_cost(&self, counters: &Counters, cost: u64, since: UnixMillis) -> HoldSettlement {
         let (held, cost) = (u64::from(self.hits.get()), cost.min(self.limit));
-        let mut settled = Settlement {
-            state_index: self.state_index,
+        let mut settled = HoldSettlement {
+            window_state_index: self.window_state_index,
             held_hits: held,
-            cost,
+            final_cost: cost,
             limit: self.limit,
             mode: self.mode,
             window_usage: 0,
@@ -161,16 +162,20 @@ impl Hold {
             wakes_replication: false,
         };
         match self.target {
-            HoldTarget::Meter(_) if cost == 0 => {}
-            HoldTarget::Meter(row) => {
+            HoldTarget::UsageMeter(_) if cost == 0 => {}
+            HoldTarget::UsageMeter(row) => {
                 counters.add(&row, cost, since);
             }
             HoldTarget::Bucket(bucket) => {
-                let last_time = counters.last_time();
+                let last_time = counters.last_recorded_time();
                 let now = if last_time.0 > 0 { last_time } else { since };
-                settled.wakes_replication = bucket.settle(counters, held, cost, now);
+                settled.wakes_replication = bucket.settle_hold(counters, held, cost, now);
             }
-            HoldTarget::Window { row, costs, carried } => {
+            HoldTarget::Window {
+                row,
+                final_cost_row: costs,
+                carried,
+            } => {
                 // Under a rule that does not count responses, the hold is already in the limit's own row.
                 let (cost, held) = if costs == row {
                     (cost.saturating_sub(held), held.saturating_sub(cost))
@@ -181,7 +186,7 @@ impl Hold {
                     if hits > 0
                         && let Some(added) = counters.add(&changed, hits, since)
                     {
-                        counters.record_hit(added.slot, row.window, since);
+                        counters.record_last_hit_time(added.slot, row.window, since);
                         settled.changed_rows.push(changed);
                     }
                 }
@@ -190,7 +195,7 @@ impl Hold {
                     row
                 } else {
                     let key = costs.key;
-                    let key = counters.toggle_generation_key(&RowKey { key, ..row });
+                    let key = counters.xor_current_hold_generation(&RowKey { key, ..row });
                     RowKey { key, ..row }
                 };
                 settled.window_usage =

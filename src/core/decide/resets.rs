@@ -29,7 +29,7 @@ pub enum ResetError {
 
 #[cfg(test)]
 mod tests {
-    use weir_rules::{Hits, KeyHash, RowKey, Rule, RuleId, SendThresholds, SyncMode, UnixMillis};
+    use weir_rules::{GossipSendThresholds, Hits, KeyHash, RowKey, Rule, RuleId, SyncMode, UnixMillis};
 
     use super::*;
     use crate::decide::decision::{Charge, Outcome};
@@ -38,12 +38,17 @@ mod tests {
     const CLIENT: KeyHash = KeyHash(0x1234_5678_9abc_def0_1234_5678_9abc_def0);
     const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 
-    fn limiter(windows: &[&str], mode: SyncMode) -> Limiter {
+    fn build_limiter(windows: &[&str], mode: SyncMode) -> Limiter {
         let windows = windows.iter().map(|text| text.parse().unwrap());
-        Limiter::new(vec![Rule::new("r", windows)], mode, SendThresholds::default(), 64)
+        Limiter::new(
+            vec![Rule::new("r", windows)],
+            mode,
+            GossipSendThresholds::default(),
+            64,
+        )
     }
 
-    fn admitted(limiter: &Limiter, key: KeyHash, now: UnixMillis) -> usize {
+    fn count_admitted(limiter: &Limiter, key: KeyHash, now: UnixMillis) -> usize {
         let charge = Charge {
             rule: 0,
             key,
@@ -58,10 +63,10 @@ mod tests {
     #[test]
     fn a_client_that_was_reset_has_all_its_windows_anew_and_nobody_else_has() {
         for mode in [SyncMode::Local, SyncMode::Gossip] {
-            let limiter = limiter(&["3/minute", "4/day"], mode);
+            let limiter = build_limiter(&["3/minute", "4/day"], mode);
             let neighbour = KeyHash(CLIENT.0 ^ 1 << 100);
-            assert_eq!(admitted(&limiter, CLIENT, NOW), 3);
-            assert_eq!(admitted(&limiter, neighbour, NOW), 3);
+            assert_eq!(count_admitted(&limiter, CLIENT, NOW), 3);
+            assert_eq!(count_admitted(&limiter, neighbour, NOW), 3);
             let windows = limiter.reset(0, CLIENT, NOW).unwrap();
             assert_eq!(
                 windows.iter().map(|window| window.remaining).collect::<Vec<_>>(),
@@ -69,21 +74,21 @@ mod tests {
             );
             assert_eq!(
                 (
-                    admitted(&limiter, CLIENT, NOW),
-                    admitted(&limiter, neighbour, NOW)
+                    count_admitted(&limiter, CLIENT, NOW),
+                    count_admitted(&limiter, neighbour, NOW)
                 ),
                 (3, 0)
             );
             limiter.reset(0, CLIENT, NOW).unwrap();
-            assert_eq!(admitted(&limiter, CLIENT, NOW), 3);
+            assert_eq!(count_admitted(&limiter, CLIENT, NOW), 3);
             // The minute after is a window of its own; the day goes on.
-            assert_eq!(admitted(&limiter, CLIENT, UnixMillis(NOW.0 + 60_000)), 1);
+            assert_eq!(count_admitted(&limiter, CLIENT, UnixMillis(NOW.0 + 60_000)), 1);
         }
     }
 
     #[test]
     fn what_peers_counted_before_a_reset_never_comes_back_and_what_they_count_after_it_does() {
-        let limiter = limiter(&["3/day"], SyncMode::Gossip);
+        let limiter = build_limiter(&["3/day"], SyncMode::Gossip);
         let id = limiter.rules()[0].id(Period::Day);
         let window = Period::Day.window_at(NOW);
         let heard = |key, count| {
@@ -96,28 +101,28 @@ mod tests {
             limiter.counters().store_peers(row, count);
         };
         heard(CLIENT, 3);
-        assert_eq!(admitted(&limiter, CLIENT, NOW), 0);
+        assert_eq!(count_admitted(&limiter, CLIENT, NOW), 0);
         limiter.reset(0, CLIENT, NOW).unwrap();
         heard(CLIENT, 9);
         heard(CLIENT.after_resets(1), 2);
-        assert_eq!(admitted(&limiter, CLIENT, NOW), 1);
+        assert_eq!(count_admitted(&limiter, CLIENT, NOW), 1);
         // A peer reset it as well, before it heard.
         let resets = id.resets_of(CLIENT, window);
         let row = limiter.counters().find_or_insert(&resets, NOW).unwrap();
         limiter.counters().store_peers(row, 1);
-        assert_eq!(admitted(&limiter, CLIENT, NOW), 3);
+        assert_eq!(count_admitted(&limiter, CLIENT, NOW), 3);
     }
 
     #[test]
     fn resets_are_kept_while_their_window_runs_and_are_bounded() {
-        let limiter = limiter(&["3/day"], SyncMode::Gossip);
-        assert_eq!(admitted(&limiter, CLIENT, NOW), 3);
+        let limiter = build_limiter(&["3/day"], SyncMode::Gossip);
+        assert_eq!(count_admitted(&limiter, CLIENT, NOW), 3);
         limiter.reset(0, CLIENT, NOW).unwrap();
         let others =
             |from: u128| (from..from + 500).map(|n| KeyHash(n.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c)));
         // Ten tables full of others come by.
         others(1).for_each(|key| {
-            admitted(&limiter, key, NOW);
+            count_admitted(&limiter, key, NOW);
         });
         assert!(limiter.counters().stats().evicted > 300);
         let id = limiter.rules()[0].id(Period::Day);
@@ -142,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_bounded_window_is_never_dealt_out_twice() {
-        let limiter = limiter(&["3/minute", "9/hour"], SyncMode::Bounded);
+        let limiter = build_limiter(&["3/minute", "9/hour"], SyncMode::Bounded);
         assert_eq!(
             limiter.reset(0, CLIENT, NOW),
             Err(ResetError::Bounded(Period::Minute))

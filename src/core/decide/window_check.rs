@@ -4,22 +4,22 @@ use smallvec::SmallVec;
 use weir_rules::{KeyHash, Limit, OverflowPolicy, RowKey, SyncMode, UnixMillis, Window};
 
 use super::decision::{Charge, WindowState};
-use super::rules::window::WindowEntry;
+use super::rules::window::CompiledWindow;
 use crate::clients::ClientId;
 use crate::counters::Counters;
 use crate::lease::window::participants::LeaseScope;
 use crate::table::capacity_loss::CapacityLoss;
 use crate::table::sliding::{self, WindowUsage};
-use crate::table::storage::slot::{AdmitResult, CountMode, Counts, LOCAL_COUNT_MAX, RowRequest};
+use crate::table::storage::slot::{AdmitResult, CountMode, LOCAL_COUNT_MAX, RowAdmitRequest, RowCounts};
 use crate::table::{InsertError, RowRef};
 
 /// The most retries of a check whose row group is closed because its clock is behind. After that, the decision starts over.
-const GROUP_RETRIES_MAX: u32 = 16;
+const CLOSED_GROUP_RETRIES_MAX: u32 = 16;
 
 /// The check of one charge against one window.
 #[derive(Clone, Copy)]
 pub(crate) struct WindowCheck<'a> {
-    pub(crate) entry: &'a WindowEntry,
+    pub(crate) entry: &'a CompiledWindow,
     pub(crate) charge: &'a Charge,
     /// The lease scope, which says whether leases apply.
     pub(crate) scope: LeaseScope,
@@ -36,9 +36,9 @@ pub(crate) struct Quota {
 
 /// Whether a quota is computed only to read a window, or to count in it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum QuotaAccess {
-    Read,
-    Count,
+enum QuotaPurpose {
+    ReadOnly,
+    CountHits,
 }
 
 pub(crate) type WindowChecks<'a> = SmallVec<[WindowCheck<'a>; 8]>;
@@ -54,16 +54,16 @@ pub(crate) struct ReservedSlot {
 }
 
 pub(crate) enum CheckResult {
-    Taken {
+    Counted {
         slot: u32,
-        counts: Counts,
+        counts: RowCounts,
         window: Window,
         /// The quota under which the hits were taken.
         quota: Quota,
         created: bool,
     },
     /// The counter table is full, and the [`OverflowPolicy`] policy admits the request without counting it.
-    Uncounted {
+    AdmittedUncounted {
         window: Window,
         quota: Quota,
     },
@@ -81,14 +81,14 @@ pub(crate) enum CheckResult {
 /// The reason why a reservation failed, with the index of the check that failed.
 #[derive(Clone, Copy)]
 pub(crate) enum ReserveFailure {
-    Full(usize),
+    WindowFull(usize),
     Contended(usize),
 }
 
 impl CheckResult {
     /// Marks the result as having created its row if an earlier attempt did.
     fn merge_created(mut self, before: bool) -> Self {
-        if let Self::Taken { created, .. } | Self::Rejected { created, .. } = &mut self {
+        if let Self::Counted { created, .. } | Self::Rejected { created, .. } = &mut self {
             *created |= before;
         }
         self
@@ -109,7 +109,7 @@ impl WindowCheck<'_> {
     /// if it has one.
     #[inline(always)]
     pub(crate) fn try_take(&self, counters: &Counters, taking: CountMode, now: UnixMillis) -> CheckResult {
-        let result = self.try_take_in_mode(counters, taking, now, None);
+        let result = self.try_count_in_mode(counters, taking, now, None);
         match result {
             CheckResult::Rejected {
                 quota,
@@ -121,7 +121,7 @@ impl WindowCheck<'_> {
                     // Rows of a bounded window have no leases.
                     let scope = LeaseScope::FREE;
                     Self { scope, ..*self }
-                        .try_take_in_mode(counters, taking, now, Some(mode))
+                        .try_count_in_mode(counters, taking, now, Some(mode))
                         .merge_created(created)
                 }
                 None => result,
@@ -132,7 +132,7 @@ impl WindowCheck<'_> {
 
     /// Tries to count or reserve the hits, in `mode` if given and otherwise in the window's own mode.
     #[inline(always)]
-    fn try_take_in_mode(
+    fn try_count_in_mode(
         &self,
         counters: &Counters,
         taking: CountMode,
@@ -140,42 +140,42 @@ impl WindowCheck<'_> {
         mode: Option<SyncMode>,
     ) -> CheckResult {
         if let Some((window, salt)) = self.entry.cached_window_at(now) {
-            let quota = self.quota_for(QuotaAccess::Count, counters, window, mode, now);
-            let request = self.row_request(counters, (window, salt), quota);
+            let quota = self.quota_for(QuotaPurpose::CountHits, counters, window, mode, now);
+            let request = self.row_lookup_request(counters, (window, salt), quota);
             if let Some((slot, offer)) = counters.admit_existing(&request, taking) {
                 return self.to_result(slot, offer, (window, quota), false);
             }
         }
-        self.try_take_new_row(counters, taking, now, mode)
+        self.try_count_in_new_row(counters, taking, now, mode)
     }
 
-    /// The slow path of [`WindowCheck::try_take_in_mode`], which creates the row and its group if necessary.
+    /// The slow path of [`WindowCheck::try_count_in_mode`], which creates the row and its group if necessary.
     #[cold]
-    fn try_take_new_row(
+    fn try_count_in_new_row(
         &self,
         counters: &Counters,
         taking: CountMode,
         now: UnixMillis,
         mode: Option<SyncMode>,
     ) -> CheckResult {
-        for _ in 0..GROUP_RETRIES_MAX {
-            let group = self.entry.group_at(counters, now);
+        for _ in 0..CLOSED_GROUP_RETRIES_MAX {
+            let group = self.entry.row_group_at(counters, now);
             let Some(group) = group.as_ref() else {
-                return self.on_overflow(counters, self.entry.period.window_at(now), mode, now);
+                return self.decide_on_table_overflow(counters, self.entry.period.window_at(now), mode, now);
             };
-            let quota = self.quota_for(QuotaAccess::Count, counters, group.window, mode, now);
-            let request = self.row_request(counters, (group.window, group.salt()), quota);
+            let quota = self.quota_for(QuotaPurpose::CountHits, counters, group.window, mode, now);
+            let request = self.row_lookup_request(counters, (group.window, group.fingerprint_salt()), quota);
             return match counters.admit(group, &request, taking, now) {
                 Ok((row, offer)) => self.to_result(row.slot, offer, (group.window, quota), row.created),
-                // Only groups of ended windows are closed, so this clock is behind. `group_at` looks the group up again.
+                // Only groups of ended windows are closed, so this clock is behind. `row_group_at` looks the group up again.
                 Err(InsertError::GroupClosed) => continue,
-                Err(InsertError::Full) => self.on_overflow(counters, group.window, mode, now),
+                Err(InsertError::Full) => self.decide_on_table_overflow(counters, group.window, mode, now),
             };
         }
         CheckResult::Contended
     }
 
-    fn on_overflow(
+    fn decide_on_table_overflow(
         &self,
         counters: &Counters,
         window: Window,
@@ -192,10 +192,10 @@ impl WindowCheck<'_> {
         if quota.mode != SyncMode::Bounded {
             return rejected;
         }
-        counters.record_overflow();
+        counters.record_table_full_request();
         match self.entry.on_failure.overflow {
             OverflowPolicy::Deny => rejected,
-            OverflowPolicy::Allow => CheckResult::Uncounted { window, quota },
+            OverflowPolicy::Allow => CheckResult::AdmittedUncounted { window, quota },
         }
     }
 
@@ -214,26 +214,26 @@ impl WindowCheck<'_> {
         mode: Option<SyncMode>,
         now: UnixMillis,
     ) -> Quota {
-        self.quota_for(QuotaAccess::Read, counters, window, mode, now)
+        self.quota_for(QuotaPurpose::ReadOnly, counters, window, mode, now)
     }
 
     #[inline]
     fn quota_for(
         &self,
-        access: QuotaAccess,
+        access: QuotaPurpose,
         counters: &Counters,
         window: Window,
         mode: Option<SyncMode>,
         now: UnixMillis,
     ) -> Quota {
-        let policy = self.entry.schedule.at(window.start);
+        let policy = self.entry.schedule.policy_at(window.start);
         let mode = mode.unwrap_or(policy.mode);
         let quota = Quota {
             limit: policy.limit,
             mode,
             count_max: policy.limit,
         };
-        if self.entry.has_adjusted_quota {
+        if self.entry.can_quota_differ_from_limit {
             self.adjust_quota(quota, access, counters, window, now)
         } else {
             quota
@@ -245,16 +245,16 @@ impl WindowCheck<'_> {
     fn adjust_quota(
         &self,
         mut quota: Quota,
-        access: QuotaAccess,
+        access: QuotaPurpose,
         counters: &Counters,
         window: Window,
         now: UnixMillis,
     ) -> Quota {
         let row = self.entry.has_refunds.then(|| self.row_key(counters, window));
-        if self.entry.has_key_limits {
+        if self.entry.has_per_key_limits {
             quota.limit = self.client_limit(quota, counters, now).unwrap_or(quota.limit);
-            if access == QuotaAccess::Count {
-                counters.record_limit(&self.row_key(counters, window), quota.limit, now);
+            if access == QuotaPurpose::CountHits {
+                counters.record_variable_limit(&self.row_key(counters, window), quota.limit, now);
             }
         } else if !self.entry.has_holds {
             let per_request = row.and_then(|row| counters.per_request_limit(&row));
@@ -262,9 +262,9 @@ impl WindowCheck<'_> {
         }
         let carried = self.carried_hits(quota, counters, window, now);
         let available = quota.limit.saturating_sub(carried);
-        quota.count_max = row.map_or(available, |row| counters.count_max(&row, available));
+        quota.count_max = row.map_or(available, |row| counters.gross_hits_max(&row, available));
         if let Some(row) = row.filter(|_| quota.count_max == LOCAL_COUNT_MAX) {
-            quota.count_max = self.saturated_count_max(counters, &row, available, now);
+            quota.count_max = self.count_max_when_saturated(counters, &row, available, now);
         }
         quota
     }
@@ -280,12 +280,18 @@ impl WindowCheck<'_> {
     /// Returns the highest allowed count of a `row` whose refunds and limit add up to the counter's maximum. Holds move to a
     /// new row.
     #[cold]
-    fn saturated_count_max(&self, counters: &Counters, row: &RowKey, available: u64, now: UnixMillis) -> u64 {
+    fn count_max_when_saturated(
+        &self,
+        counters: &Counters,
+        row: &RowKey,
+        available: u64,
+        now: UnixMillis,
+    ) -> u64 {
         if self.entry.has_holds
             && available <= Limit::MAX
-            && counters.end_generation(row, self.client_key(counters, row.window), now)
+            && counters.end_hold_generation(row, self.main_row_key_hash(counters, row.window), now)
         {
-            return counters.count_max(&self.row_key(counters, row.window), available);
+            return counters.gross_hits_max(&self.row_key(counters, row.window), available);
         }
         if counters.counts_of(row).total() + u64::from(self.charge.hits.get()) > LOCAL_COUNT_MAX {
             counters.losses().add(CapacityLoss::CountSaturated, 1);
@@ -309,7 +315,7 @@ impl WindowCheck<'_> {
             cost: self.charge.hits.get().into(),
         };
         let previous = self.previous_usage(counters, window, quota.mode);
-        sliding::carryover(previous, request, window, now)
+        sliding::carryover_hits(previous, request, window, now)
     }
 
     /// Returns the row that the charge counts in during `window`.
@@ -322,13 +328,18 @@ impl WindowCheck<'_> {
     }
 
     #[inline]
-    fn row_request(&self, counters: &Counters, (window, salt): (Window, u128), quota: Quota) -> RowRequest {
-        RowRequest {
+    fn row_lookup_request(
+        &self,
+        counters: &Counters,
+        (window, salt): (Window, u128),
+        quota: Quota,
+    ) -> RowAdmitRequest {
+        RowAdmitRequest {
             fingerprint: self.key(counters, window).0 ^ salt,
             hits: self.charge.hits,
             limit: quota.count_max,
             mode: quota.mode,
-            scope: self.scope,
+            lease_scope: self.scope,
         }
     }
 
@@ -339,25 +350,25 @@ impl WindowCheck<'_> {
         if counters.resets(entry.id, window, self.charge.key) > 0 {
             return WindowUsage::default();
         }
-        let key = self.client_key(counters, entry.period.window_before(window));
-        entry.previous(counters, window, key, mode)
+        let key = self.main_row_key_hash(counters, entry.period.window_before(window));
+        entry.previous_window(counters, window, key, mode)
     }
 
     /// Records the time of a hit that was counted in `slot`, if the window slides or has holds.
     #[inline]
-    pub(crate) fn record_hit(&self, counters: &Counters, slot: u32, window: Window, now: UnixMillis) {
-        if self.entry.has_adjusted_quota {
-            counters.record_hit(slot, window, now);
+    pub(crate) fn record_hit_time(&self, counters: &Counters, slot: u32, window: Window, now: UnixMillis) {
+        if self.entry.can_quota_differ_from_limit {
+            counters.record_last_hit_time(slot, window, now);
         }
     }
 
     /// Returns the row that the charge counts in at `now`, creating it if necessary.
     pub(crate) fn find_or_insert_row(&self, counters: &Counters, now: UnixMillis) -> Option<RowRef> {
-        let group = self.entry.group_at(counters, now);
+        let group = self.entry.row_group_at(counters, now);
         let group = group.as_ref()?;
-        if self.entry.has_key_limits {
+        if self.entry.has_per_key_limits {
             // The gossip thread reads the client's limit from the row.
-            self.quota_for(QuotaAccess::Count, counters, group.window, None, now);
+            self.quota_for(QuotaPurpose::CountHits, counters, group.window, None, now);
         }
         counters.row_for(group, group.fingerprint(self.key(counters, group.window)), now)
     }
@@ -365,17 +376,17 @@ impl WindowCheck<'_> {
     /// Returns the key of the row that the charge counts in during `window`.
     #[inline]
     pub(crate) fn key(&self, counters: &Counters, window: Window) -> KeyHash {
-        let key = self.client_key(counters, window);
+        let key = self.main_row_key_hash(counters, window);
         if !self.entry.has_holds {
             return key;
         }
         let rule = self.entry.admission_row_id();
-        counters.toggle_generation_key(&RowKey { rule, window, key })
+        counters.xor_current_hold_generation(&RowKey { rule, window, key })
     }
 
     /// Returns the key of the limit's own row in `window`.
     #[inline]
-    pub(crate) fn client_key(&self, counters: &Counters, window: Window) -> KeyHash {
+    pub(crate) fn main_row_key_hash(&self, counters: &Counters, window: Window) -> KeyHash {
         counters.present_key(self.entry.id, window, self.charge.key)
     }
 
@@ -400,7 +411,7 @@ impl WindowCheck<'_> {
 
     /// Returns whether the charge on top of the known `counts` would exceed the limit.
     #[inline]
-    pub(crate) fn exceeds_limit(&self, counts: Counts, quota: Quota) -> bool {
+    pub(crate) fn exceeds_limit(&self, counts: RowCounts, quota: Quota) -> bool {
         counts.total().saturating_add(self.charge.hits.get().into()) > quota.count_max
     }
 
@@ -413,7 +424,7 @@ impl WindowCheck<'_> {
         created: bool,
     ) -> CheckResult {
         match offer {
-            AdmitResult::Admitted(counts) => CheckResult::Taken {
+            AdmitResult::Admitted(counts) => CheckResult::Counted {
                 slot,
                 counts,
                 window,
@@ -432,7 +443,7 @@ impl WindowCheck<'_> {
                 created,
                 is_limit_reached: false,
             },
-            AdmitResult::Contended | AdmitResult::Gone => CheckResult::Contended,
+            AdmitResult::BlockedByReservations | AdmitResult::RowRemoved => CheckResult::Contended,
         }
     }
 }
@@ -440,14 +451,14 @@ impl WindowCheck<'_> {
 impl Quota {
     /// Returns the hits that remain after `counts`.
     #[inline]
-    pub(crate) fn remaining(self, counts: Counts) -> u64 {
+    pub(crate) fn remaining(self, counts: RowCounts) -> u64 {
         self.count_max.saturating_sub(counts.total())
     }
 
     /// Returns the part of `counts` that the limit applies to in this mode.
-    pub(crate) fn effective_counts(self, counts: Counts) -> Counts {
+    pub(crate) fn effective_counts(self, counts: RowCounts) -> RowCounts {
         match self.mode {
-            SyncMode::Local => Counts { peers: 0, ..counts },
+            SyncMode::Local => RowCounts { peers: 0, ..counts },
             SyncMode::Gossip => counts.with_arbiter_total(),
             SyncMode::Bounded => counts,
         }

@@ -12,11 +12,11 @@ use std::time::Duration;
 use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis, Window};
 
 use crate::table::RowView;
-use crate::table::schedule::Policy;
+use crate::table::schedule::WindowPolicy;
 
 /// The most keys that are listed for exceeding their limit, and how long after their window they stay listed.
-const WORST_KEYS_MAX: usize = 32;
-const WORST_KEY_AGE_MAX: Duration = Duration::from_secs(3_600);
+const OVER_ADMITTED_KEYS_MAX: usize = 32;
+const OVER_ADMITTED_KEY_AGE_MAX: Duration = Duration::from_secs(3_600);
 
 /// The audit results for finished windows.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -83,21 +83,21 @@ pub struct KeyExcess {
 
 /// Accumulates the audit of rows as they are removed, in the order in which their windows ended.
 #[derive(Debug, Default)]
-pub(crate) struct Audit {
+pub(crate) struct OverAdmissionAudit {
     /// The newest audit of each rule and period, with the time at which the following window is over.
     latest_windows: BTreeMap<RuleId, (UnixMillis, WindowAudit)>,
     /// The excess since the node started, for the current rules.
     excess_totals: BTreeMap<(RuleId, SyncMode), u64>,
-    worst_keys: Vec<KeyExcess>,
-    is_changed: bool,
+    most_over_admitted_keys: Vec<KeyExcess>,
+    has_unreported_changes: bool,
     /// The time at which the first entry of the report expires.
     report_stale_at: Option<UnixMillis>,
     report: Arc<AuditReport>,
 }
 
-impl Audit {
+impl OverAdmissionAudit {
     /// Audits one row against the policy of its window.
-    pub(crate) fn audit_row(&mut self, row: &RowView, Policy { limit, mode }: Policy) {
+    pub(crate) fn audit_row(&mut self, row: &RowView, WindowPolicy { limit, mode }: WindowPolicy) {
         let (admitted, window) = (row.total(), row.key.window);
         let empty = WindowAudit {
             rule: row.key.rule,
@@ -140,34 +140,35 @@ impl Audit {
                 admitted,
             });
         }
-        self.is_changed = true;
+        self.has_unreported_changes = true;
     }
 
     fn record_excess(&mut self, excess: KeyExcess) {
         self.drop_expired(excess.window.end);
         let is_same = |other: &KeyExcess| (other.rule, other.key) == (excess.rule, excess.key);
-        if let Some(index) = self.worst_keys.iter().position(is_same) {
-            if self.worst_keys[index].usage_permille() > excess.usage_permille() {
+        if let Some(index) = self.most_over_admitted_keys.iter().position(is_same) {
+            if self.most_over_admitted_keys[index].usage_permille() > excess.usage_permille() {
                 return;
             }
-            self.worst_keys.remove(index);
+            self.most_over_admitted_keys.remove(index);
         }
         let index = self
-            .worst_keys
+            .most_over_admitted_keys
             .partition_point(|other| other.usage_permille() >= excess.usage_permille());
-        if index < WORST_KEYS_MAX {
-            self.worst_keys.insert(index, excess);
-            self.worst_keys.truncate(WORST_KEYS_MAX);
+        if index < OVER_ADMITTED_KEYS_MAX {
+            self.most_over_admitted_keys.insert(index, excess);
+            self.most_over_admitted_keys.truncate(OVER_ADMITTED_KEYS_MAX);
         }
     }
 
     fn drop_expired(&mut self, now: UnixMillis) {
-        self.worst_keys.retain(|excess| excess.expires_at() > now);
+        self.most_over_admitted_keys
+            .retain(|excess| excess.expires_at() > now);
     }
 
     /// Drops the totals of removed rules. Only audited rows add totals, so it does nothing if there are no new ones.
     pub(crate) fn retain_rules(&mut self, is_current: impl Fn(RuleId) -> bool) {
-        if self.is_changed {
+        if self.has_unreported_changes {
             self.excess_totals.retain(|(rule, _), _| is_current(*rule));
         }
     }
@@ -176,7 +177,7 @@ impl Audit {
     /// its totals.
     pub(crate) fn update_report(&mut self, ended_by: UnixMillis) {
         let is_stale = self.report_stale_at.is_some_and(|at| at <= ended_by);
-        if !std::mem::take(&mut self.is_changed) && !is_stale {
+        if !std::mem::take(&mut self.has_unreported_changes) && !is_stale {
             return;
         }
         self.drop_expired(ended_by);
@@ -184,7 +185,7 @@ impl Audit {
             .retain(|_, (next_end, _)| *next_end > ended_by);
         let stale = self.latest_windows.values().map(|(next_end, _)| *next_end);
         self.report_stale_at = stale
-            .chain(self.worst_keys.iter().map(KeyExcess::expires_at))
+            .chain(self.most_over_admitted_keys.iter().map(KeyExcess::expires_at))
             .min();
         let mut windows: Vec<_> = self.latest_windows.values().map(|(_, audit)| *audit).collect();
         windows.sort_by_key(|audit| (Reverse(audit.window.end), audit.rule));
@@ -194,7 +195,7 @@ impl Audit {
             totals: totals
                 .map(|(&(rule, mode), &excess)| ExcessTotal { rule, mode, excess })
                 .collect(),
-            worst: self.worst_keys.clone(),
+            worst: self.most_over_admitted_keys.clone(),
         });
     }
 
@@ -211,7 +212,7 @@ impl KeyExcess {
     }
 
     fn expires_at(&self) -> UnixMillis {
-        self.window.end.plus(WORST_KEY_AGE_MAX)
+        self.window.end.plus(OVER_ADMITTED_KEY_AGE_MAX)
     }
 }
 
@@ -219,7 +220,7 @@ impl KeyExcess {
 mod tests {
     use std::net::SocketAddr;
 
-    use weir_rules::{Hits, Now, RowKey, Rule, SendThresholds};
+    use weir_rules::{GossipSendThresholds, Hits, Now, RowKey, Rule};
 
     use super::super::ReplicationConfig;
     use super::*;
@@ -227,16 +228,16 @@ mod tests {
     use crate::gossip::replication::Replication;
     use crate::replica::{Generation, ReplicaId};
 
-    const LOCAL: Policy = Policy {
+    const LOCAL_POLICY: WindowPolicy = WindowPolicy {
         limit: 5,
         mode: SyncMode::Local,
     };
-    const GOSSIP: Policy = Policy {
+    const GOSSIP_POLICY: WindowPolicy = WindowPolicy {
         limit: 5,
         mode: SyncMode::Gossip,
     };
 
-    fn row(key: u128, window: u64, own: u64, peers: u64) -> RowView {
+    fn build_row_view(key: u128, window: u64, own: u64, peers: u64) -> RowView {
         RowView {
             key: RowKey {
                 rule: RuleId(7),
@@ -261,9 +262,9 @@ mod tests {
 
     #[test]
     fn a_window_is_told_of_once_all_its_rows_were_judged_and_the_next_one_replaces_it() {
-        let mut audit = Audit::default();
-        audit.audit_row(&row(1, 10, 5, 10), LOCAL);
-        audit.audit_row(&row(2, 10, 1, 1), LOCAL);
+        let mut audit = OverAdmissionAudit::default();
+        audit.audit_row(&build_row_view(1, 10, 5, 10), LOCAL_POLICY);
+        audit.audit_row(&build_row_view(2, 10, 1, 1), LOCAL_POLICY);
         assert_eq!(**audit.report(), AuditReport::default(), "not yet concluded");
         audit.update_report(UnixMillis(20));
         let [window] = audit.report().windows[..] else {
@@ -278,9 +279,9 @@ mod tests {
         );
         assert_eq!(seen, (2, 1, 17, 10, 15));
 
-        audit.audit_row(&row(1, 20, 5, 1), GOSSIP);
+        audit.audit_row(&build_row_view(1, 20, 5, 1), GOSSIP_POLICY);
         // A straggler of the former window is in the sum, and in no window.
-        audit.audit_row(&row(3, 10, 5, 2), LOCAL);
+        audit.audit_row(&build_row_view(3, 10, 5, 2), LOCAL_POLICY);
         audit.update_report(UnixMillis(30));
         let report = audit.report();
         let [window] = report.windows[..] else {
@@ -296,42 +297,45 @@ mod tests {
 
     #[test]
     fn a_rule_that_nobody_meets_any_more_leaves_only_its_totals() {
-        let mut audit = Audit::default();
-        audit.audit_row(&row(1, 10, 9, 0), GOSSIP);
+        let mut audit = OverAdmissionAudit::default();
+        audit.audit_row(&build_row_view(1, 10, 9, 0), GOSSIP_POLICY);
         audit.update_report(UnixMillis(20));
         audit.update_report(UnixMillis(29));
         assert_eq!(audit.report().windows.len(), 1, "the next one is not over");
         audit.update_report(UnixMillis(30));
         assert_eq!((audit.report().windows.len(), audit.report().worst.len()), (0, 1));
-        audit.update_report(UnixMillis(20).plus(WORST_KEY_AGE_MAX));
+        audit.update_report(UnixMillis(20).plus(OVER_ADMITTED_KEY_AGE_MAX));
         assert_eq!(audit.report().worst, []);
         assert_eq!(audit.report().totals[0].excess, 4);
     }
 
     #[test]
     fn the_worst_keys_are_few_and_recent_and_each_is_named_once() {
-        let mut audit = Audit::default();
+        let mut audit = OverAdmissionAudit::default();
         for key in 0..1_000 {
-            audit.audit_row(&row(key, 10, 6 + u64::try_from(key).unwrap() % 500, 0), LOCAL);
+            audit.audit_row(
+                &build_row_view(key, 10, 6 + u64::try_from(key).unwrap() % 500, 0),
+                LOCAL_POLICY,
+            );
         }
         audit.update_report(UnixMillis(20));
         let worst = &audit.report().worst;
         assert_eq!(
             (worst.len(), worst[0].admitted, worst[1].admitted),
-            (WORST_KEYS_MAX, 505, 505)
+            (OVER_ADMITTED_KEYS_MAX, 505, 505)
         );
         // The same one over and over hides nobody: its worst window stands for all of them.
         for (window, admitted) in (2..100).zip([600, 700, 650].into_iter().cycle()) {
-            audit.audit_row(&row(1, window * 10, admitted, 0), LOCAL);
+            audit.audit_row(&build_row_view(1, window * 10, admitted, 0), LOCAL_POLICY);
         }
         audit.update_report(UnixMillis(1_000));
         let worst = &audit.report().worst;
         let admitted: Vec<_> = worst.iter().map(|excess| excess.admitted).collect();
         assert_eq!(
             (worst.len(), &admitted[..3], worst[0].key),
-            (WORST_KEYS_MAX, &[700, 505, 505][..], KeyHash(1))
+            (OVER_ADMITTED_KEYS_MAX, &[700, 505, 505][..], KeyHash(1))
         );
-        audit.audit_row(&row(1, 4_000_000, 6, 0), LOCAL);
+        audit.audit_row(&build_row_view(1, 4_000_000, 6, 0), LOCAL_POLICY);
         audit.update_report(UnixMillis(4_000_010));
         let worst = &audit.report().worst;
         assert_eq!(
@@ -343,13 +347,13 @@ mod tests {
 
     /// Returns the audit of a `20/5s` window in which this node and its peers each admitted 20 hits in `mode`. `change` is
     /// applied `seconds` after the window starts.
-    fn audit_after(mode: SyncMode, seconds: u64, change: impl FnOnce(&Limiter)) -> AuditReport {
+    fn audit_with_limiter_change(mode: SyncMode, seconds: u64, change: impl FnOnce(&Limiter)) -> AuditReport {
         let now = |seconds| Now {
             monotonic: Duration::from_secs(seconds),
             wall: UnixMillis(1_800_000_000_000).plus(Duration::from_secs(seconds)),
         };
         let rule = Rule::new("r", ["20/5s".parse().unwrap()]);
-        let limiter = Limiter::new(vec![rule], mode, SendThresholds::default(), 1_024);
+        let limiter = Limiter::new(vec![rule], mode, GossipSendThresholds::default(), 1_024);
         let counters = Arc::clone(limiter.counters());
         counters.audit_local();
         let me = ReplicaId {
@@ -391,21 +395,42 @@ mod tests {
             (window.mode, window.limit, window.excess)
         };
         // After its end nothing of it changes, be it stricter or looser.
-        assert_eq!(seen(&audit_after(Local, 6, set(Gossip))), (Local, 20, 20));
-        assert_eq!(seen(&audit_after(Gossip, 6, set(Local))), (Gossip, 20, 20));
-        assert_eq!(seen(&audit_after(Gossip, 6, limit("5/5s"))), (Gossip, 20, 20));
-        assert_eq!(seen(&audit_after(Gossip, 6, limit("50/5s"))), (Gossip, 20, 20));
+        assert_eq!(
+            seen(&audit_with_limiter_change(Local, 6, set(Gossip))),
+            (Local, 20, 20)
+        );
+        assert_eq!(
+            seen(&audit_with_limiter_change(Gossip, 6, set(Local))),
+            (Gossip, 20, 20)
+        );
+        assert_eq!(
+            seen(&audit_with_limiter_change(Gossip, 6, limit("5/5s"))),
+            (Gossip, 20, 20)
+        );
+        assert_eq!(
+            seen(&audit_with_limiter_change(Gossip, 6, limit("50/5s"))),
+            (Gossip, 20, 20)
+        );
         // While it lasts, the looser one counts.
-        assert_eq!(seen(&audit_after(Local, 2, set(Gossip))), (Local, 20, 20));
-        assert_eq!(seen(&audit_after(Gossip, 2, limit("5/5s"))), (Gossip, 20, 20));
-        assert_eq!(seen(&audit_after(Gossip, 2, limit("50/5s"))), (Gossip, 50, 0));
-        let totals = audit_after(Local, 2, set(Gossip)).totals;
+        assert_eq!(
+            seen(&audit_with_limiter_change(Local, 2, set(Gossip))),
+            (Local, 20, 20)
+        );
+        assert_eq!(
+            seen(&audit_with_limiter_change(Gossip, 2, limit("5/5s"))),
+            (Gossip, 20, 20)
+        );
+        assert_eq!(
+            seen(&audit_with_limiter_change(Gossip, 2, limit("50/5s"))),
+            (Gossip, 50, 0)
+        );
+        let totals = audit_with_limiter_change(Local, 2, set(Gossip)).totals;
         assert_eq!((totals.len(), totals[0].mode), (1, Local));
     }
 
     /// Returns the excess that the first of two partitioned nodes reports after each admitted the whole limit. The partition
     /// heals `after` tenths of a second after the window ends.
-    fn reported_excess(after: u64) -> u64 {
+    fn excess_after_partition_heals(after: u64) -> u64 {
         let now = |tenths| Now {
             monotonic: Duration::from_millis(100 * tenths),
             wall: UnixMillis(1_800_000_000_000 + 100 * tenths),
@@ -417,7 +442,12 @@ mod tests {
         let address = |node: usize| SocketAddr::from(([127, 0, 0, 1], 7_000 + u16::try_from(node).unwrap()));
         let limiters = [(); 2].map(|()| {
             let rule = Rule::new("r", ["20/5s".parse().unwrap()]);
-            Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1_024)
+            Limiter::new(
+                vec![rule],
+                SyncMode::Gossip,
+                GossipSendThresholds::default(),
+                1_024,
+            )
         });
         let mut cores = [0, 1].map(|node| {
             let counters = Arc::clone(limiters[node].counters());
@@ -467,7 +497,11 @@ mod tests {
 
     #[test]
     fn nodes_that_were_cut_apart_know_what_a_window_came_to_when_they_meet_soon_after_it() {
-        assert_eq!([1, 15, 50].map(reported_excess), [20; 3]);
-        assert_eq!(reported_excess(200), 0, "nobody holds its counts any more");
+        assert_eq!([1, 15, 50].map(excess_after_partition_heals), [20; 3]);
+        assert_eq!(
+            excess_after_partition_heals(200),
+            0,
+            "nobody holds its counts any more"
+        );
     }
 }

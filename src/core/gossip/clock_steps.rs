@@ -9,7 +9,7 @@ use weir_rules::{Now, UnixMillis, Window};
 const CLOCK_STEP_MIN: Duration = Duration::from_secs(1);
 
 /// How long after a step the rows of skipped windows are retained: enough for an operator to notice and correct a wrong clock.
-const STEP_RETENTION: Duration = Duration::from_secs(600);
+const SKIPPED_WINDOW_RETENTION: Duration = Duration::from_secs(600);
 
 /// A clock step or a stall that operators should know of. Each is reported once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(crate) struct ClockUpdate {
     pub(crate) notices: Vec<TimeNotice>,
     /// A change of the range of window ends whose rows are retained after they expire, because the wall clock may be set back
     /// to them. `Some(None)` ends the retention.
-    pub(crate) retained_range: Option<Option<Window>>,
+    pub(crate) row_retention_change: Option<Option<Window>>,
 }
 
 /// Detects steps of the wall clock by comparing it with the monotonic clock.
@@ -41,28 +41,28 @@ pub(crate) struct ClockMonitor {
     last_poll: Option<Now>,
     forward_step: Option<ForwardStep>,
     /// When to purge the rows of future windows, after the clock was set back.
-    purge_at: Option<Duration>,
+    purge_future_rows_at: Option<Duration>,
     /// The table slot at which a running purge continues.
-    purge_cursor: Option<u32>,
+    row_purge_cursor: Option<u32>,
 }
 
 /// A forward step of the wall clock.
 #[derive(Clone, Copy, Debug)]
 struct ForwardStep {
     /// The wall-clock time before the step, less the grace period.
-    from: UnixMillis,
+    wall_time_before_step: UnixMillis,
     /// The total size of the steps.
     size: Duration,
     /// The monotonic time until which a correction is expected.
     correction_deadline: Duration,
     /// The start of the retained range that was last reported.
-    reported_range_start: UnixMillis,
+    reported_retention_start: UnixMillis,
 }
 
 impl ForwardStep {
     /// Returns the earliest window end that would matter again if the clock were corrected at `wall`.
-    fn retain_from(&self, wall: UnixMillis, grace: Duration) -> UnixMillis {
-        self.from.max(wall.minus(self.size + 2 * grace))
+    fn earliest_retained_window_end(&self, wall: UnixMillis, grace: Duration) -> UnixMillis {
+        self.wall_time_before_step.max(wall.minus(self.size + 2 * grace))
     }
 }
 
@@ -76,14 +76,16 @@ impl ClockMonitor {
             .forward_step
             .take_if(|step| step.correction_deadline <= now.monotonic);
         if ended.is_some() {
-            update.retained_range = Some(None);
+            update.row_retention_change = Some(None);
         }
         if let Some(step) = &mut self.forward_step {
-            let start = step.retain_from(now.wall, grace);
-            if start >= step.reported_range_start.plus(CLOCK_STEP_MIN) || start < step.reported_range_start {
-                step.reported_range_start = start;
+            let start = step.earliest_retained_window_end(now.wall, grace);
+            if start >= step.reported_retention_start.plus(CLOCK_STEP_MIN)
+                || start < step.reported_retention_start
+            {
+                step.reported_retention_start = start;
                 let end = UnixMillis(u64::MAX);
-                update.retained_range = Some(Some(Window { start, end }));
+                update.row_retention_change = Some(Some(Window { start, end }));
             }
         }
         update
@@ -97,30 +99,30 @@ impl ClockMonitor {
             let before = self.forward_step;
             let from = last.wall.minus(grace);
             self.forward_step = Some(ForwardStep {
-                from: before.map_or(from, |before| before.from.min(from)),
+                wall_time_before_step: before.map_or(from, |before| before.wall_time_before_step.min(from)),
                 size: ahead + before.map_or(Duration::ZERO, |before| before.size),
-                correction_deadline: now.monotonic + STEP_RETENTION,
-                reported_range_start: UnixMillis(u64::MAX),
+                correction_deadline: now.monotonic + SKIPPED_WINDOW_RETENTION,
+                reported_retention_start: UnixMillis(u64::MAX),
             });
         } else if back >= CLOCK_STEP_MIN {
             update.notices.push(TimeNotice::SetBack(back));
-            self.purge_at = Some(now.monotonic + STEP_RETENTION);
-            self.purge_cursor = None;
+            self.purge_future_rows_at = Some(now.monotonic + SKIPPED_WINDOW_RETENTION);
+            self.row_purge_cursor = None;
         }
     }
 
     /// Returns the table slot from which to purge rows of future windows, if a purge is running. Those rows were counted before
     /// the clock was set back.
-    pub(crate) fn purge_cursor(&mut self, now: Duration) -> Option<u32> {
-        if self.purge_at.take_if(|at| *at <= now).is_some() {
-            self.purge_cursor = Some(0);
+    pub(crate) fn row_purge_cursor(&mut self, now: Duration) -> Option<u32> {
+        if self.purge_future_rows_at.take_if(|at| *at <= now).is_some() {
+            self.row_purge_cursor = Some(0);
         }
-        self.purge_cursor
+        self.row_purge_cursor
     }
 
     /// Sets the slot at which the purge continues; `None` ends it.
-    pub(crate) fn set_purge_cursor(&mut self, next: Option<u32>) {
-        self.purge_cursor = next;
+    pub(crate) fn set_row_purge_cursor(&mut self, next: Option<u32>) {
+        self.row_purge_cursor = next;
     }
 }
 
@@ -128,13 +130,13 @@ impl ClockMonitor {
 mod tests {
     use super::*;
 
-    const NOON: u64 = 1_767_614_400_000;
-    const GRACE: Duration = Duration::from_secs(2);
+    const NOON_UNIX_MILLIS: u64 = 1_767_614_400_000;
+    const EXPIRY_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-    fn now(monotonic: u64, wall: u64) -> Now {
+    fn clock_reading(monotonic: u64, wall: u64) -> Now {
         Now {
             monotonic: Duration::from_millis(monotonic),
-            wall: UnixMillis(NOON + wall),
+            wall: UnixMillis(NOON_UNIX_MILLIS + wall),
         }
     }
 
@@ -142,10 +144,10 @@ mod tests {
     fn rows_are_kept_as_long_as_a_clock_that_was_set_ahead_may_bring_their_windows_back() {
         let mut watch = ClockMonitor::default();
         let mut kept_from = |monotonic: u64, wall: u64| {
-            let update = watch.poll(GRACE, now(monotonic, wall));
+            let update = watch.poll(EXPIRY_GRACE_PERIOD, clock_reading(monotonic, wall));
             update
-                .retained_range
-                .map(|kept| kept.map(|kept| kept.start.0 - NOON))
+                .row_retention_change
+                .map(|kept| kept.map(|kept| kept.start.0 - NOON_UNIX_MILLIS))
         };
         assert_eq!(kept_from(10_000, 10_000), None);
         assert_eq!(kept_from(10_100, 17_100), Some(Some(8_000)));
@@ -161,7 +163,11 @@ mod tests {
     fn each_step_of_the_wall_clock_is_told_once_with_its_size() {
         let mut watch = ClockMonitor::default();
         let mut steps = |at: &[(u64, u64)]| {
-            let update = |(monotonic, wall): &(u64, u64)| watch.poll(GRACE, now(*monotonic, *wall)).notices;
+            let update = |(monotonic, wall): &(u64, u64)| {
+                watch
+                    .poll(EXPIRY_GRACE_PERIOD, clock_reading(*monotonic, *wall))
+                    .notices
+            };
             at.iter().flat_map(update).collect::<Vec<_>>()
         };
         let hour = 3_600_000;

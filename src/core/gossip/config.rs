@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weir_rules::SendThresholds;
+use weir_rules::GossipSendThresholds;
 
 /// The tuning parameters of replication.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,7 +14,7 @@ pub struct ReplicationConfig {
     /// bytes, which cross any overlay network without IP fragmentation.
     pub frame_bytes_max: usize,
     /// The thresholds at which a change is pushed immediately or held back.
-    pub significance: SendThresholds,
+    pub significance: GossipSendThresholds,
     /// The minimum number of replicas that the significance thresholds assume, so that the first node of a cluster to start
     /// does not behave as if it were alone.
     pub min_replicas: u32,
@@ -45,7 +45,7 @@ impl Default for ReplicationConfig {
         Self {
             tick: Duration::from_millis(100),
             frame_bytes_max: 1_140,
-            significance: SendThresholds::default(),
+            significance: GossipSendThresholds::default(),
             min_replicas: 1,
             max_clock_skew: Duration::from_secs(10),
             grace: Duration::from_secs(10),

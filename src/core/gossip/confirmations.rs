@@ -9,33 +9,33 @@ use crate::table::RowRef;
 
 /// The counts of peers that arrived in a confirmation request and have not yet appeared in their logs.
 #[derive(Debug, Default)]
-pub(crate) struct Confirmations {
-    unlogged_counts: BTreeSet<(RowRef, OriginIndex)>,
+pub(crate) struct UnloggedPeerCounts {
+    row_peer_pairs: BTreeSet<(RowRef, OriginIndex)>,
 }
 
-impl Confirmations {
+impl UnloggedPeerCounts {
     /// Forgets the counts of a removed `row`.
     pub(crate) fn drop_row(&mut self, row: RowRef) {
-        if !self.unlogged_counts.is_empty() {
+        if !self.row_peer_pairs.is_empty() {
             let of_row = (row, OriginIndex(0))..=(row, OriginIndex(u16::MAX));
-            self.unlogged_counts.extract_if(of_row, |_| true).for_each(drop);
+            self.row_peer_pairs.extract_if(of_row, |_| true).for_each(drop);
         }
     }
 
     /// Records that a confirmation request raised the count of `peer` in `row`.
     pub(crate) fn record_unlogged_count(&mut self, peer: OriginIndex, row: RowRef) {
-        self.unlogged_counts.insert((row, peer));
+        self.row_peer_pairs.insert((row, peer));
     }
 
     /// Records that a log contains the count of `subject` in `row`. Returns whether only a confirmation had reported it.
     pub(crate) fn record_logged_count(&mut self, subject: OriginIndex, row: RowRef) -> bool {
-        !self.unlogged_counts.is_empty() && self.unlogged_counts.remove(&(row, subject))
+        !self.row_peer_pairs.is_empty() && self.row_peer_pairs.remove(&(row, subject))
     }
 
     /// Removes and returns the rows whose count the dead `peer` reported only in a confirmation, so that no log contains it.
     pub(crate) fn take_unlogged_rows(&mut self, peer: OriginIndex) -> Vec<RowRef> {
         let gone = |(_, of): &(RowRef, OriginIndex)| *of == peer;
-        self.unlogged_counts
+        self.row_peer_pairs
             .extract_if(.., gone)
             .map(|(row, _)| row)
             .collect()

@@ -54,7 +54,7 @@ impl Heartbeat {
     }
 
     /// Keeps the heartbeat valid until the next beat, because this node has no peers.
-    pub(crate) fn suspend(&self) {
+    pub(crate) fn suspend_expiry(&self) {
         self.valid_until.store(u64::MAX, Release);
     }
 }
@@ -73,7 +73,7 @@ mod tests {
         pulse.beat(at(400));
         pulse.beat(at(500));
         assert_eq!(pulse.resumed_at(), at(400));
-        pulse.suspend();
+        pulse.suspend_expiry();
         assert!(pulse.is_good(at(900)));
     }
 }

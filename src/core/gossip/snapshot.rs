@@ -41,14 +41,14 @@ pub(crate) fn export_rows(
         }
         let is_unsent = !view.replicated && view.published == 0;
         for (subject, count) in parts.counts(row) {
-            let is_local = subject == *parts.origins.me();
+            let is_local = subject == *parts.origins.local_id();
             let index = parts.origins.index_of(&subject);
             rows.push(DeltaRow {
                 version: 0,
                 subject: (!(is_local && is_unsent)).then_some(subject),
                 key: view.key,
                 count,
-                grants: index.map_or_else(Vec::new, |index| parts.transfers.grants_of(row, index)),
+                grants: index.map_or_else(Vec::new, |index| parts.transfers.grants_made_by(row, index)),
             });
         }
     });
@@ -85,7 +85,7 @@ impl RestoredRows {
 
     /// Removes and returns a batch of the unreported counts, once peers have had time to report them. Returns all of them
     /// immediately if this node `is_leaving`.
-    pub(crate) fn take_unreported(
+    pub(crate) fn take_unreported_rows(
         &mut self,
         is_caught_up: bool,
         is_leaving: bool,
@@ -117,7 +117,7 @@ mod tests {
     use std::net::SocketAddr;
     use std::sync::Arc;
 
-    use weir_rules::{Algorithm, Hits, KeyHash, Now, Rule, SendThresholds, SyncMode};
+    use weir_rules::{Algorithm, GossipSendThresholds, Hits, KeyHash, Now, Rule, SyncMode};
 
     use super::*;
     use crate::decide::{Charge, Limiter, Outcome};
@@ -134,62 +134,62 @@ mod tests {
         address: SocketAddr,
     }
 
-    fn replica(node: usize, generation: u64) -> ReplicaId {
+    fn build_replica_id(node: usize, generation: u64) -> ReplicaId {
         ReplicaId {
             node: format!("n{node}").parse().unwrap(),
             generation: Generation(generation),
         }
     }
 
-    fn start(node: usize, generation: u64, mode: SyncMode) -> Node {
-        start_with(Algorithm::Fixed, node, generation, mode)
+    fn start_node(node: usize, generation: u64, mode: SyncMode) -> Node {
+        start_node_with_algorithm(Algorithm::Fixed, node, generation, mode)
     }
 
-    fn start_with(algorithm: Algorithm, node: usize, generation: u64, mode: SyncMode) -> Node {
+    fn start_node_with_algorithm(algorithm: Algorithm, node: usize, generation: u64, mode: SyncMode) -> Node {
         let windows = ["100/second", "6/day"].map(|text| text.parse().unwrap());
         let mut rule = Rule::new("r", windows);
         rule.options.algorithm = algorithm;
-        let limiter = Limiter::new(vec![rule], mode, SendThresholds::default(), 1024);
+        let limiter = Limiter::new(vec![rule], mode, GossipSendThresholds::default(), 1024);
         let counters = Arc::clone(limiter.counters());
         let config = ReplicationConfig {
-            significance: SendThresholds {
+            significance: GossipSendThresholds {
                 epsilon_permille: 0,
-                ..SendThresholds::default()
+                ..GossipSendThresholds::default()
             },
             ..ReplicationConfig::default()
         };
         Node {
             limiter,
-            replication: Replication::new(replica(node, generation), counters, config, generation),
+            replication: Replication::new(build_replica_id(node, generation), counters, config, generation),
             address: SocketAddr::from(([127, 0, 0, 1], 7000 + node as u16)),
         }
     }
 
-    fn now(seconds: u64) -> Now {
+    fn time_after_noon(seconds: u64) -> Now {
         Now {
             monotonic: Duration::from_secs(seconds),
             wall: NOON.plus(Duration::from_secs(seconds)),
         }
     }
 
-    fn admitted(node: &mut Node, seconds: u64) -> usize {
+    fn count_admitted_requests(node: &mut Node, seconds: u64) -> usize {
         let charge = Charge {
             rule: 0,
             key: KeyHash(7),
             hits: Hits::ONE,
         };
         let limiter = &node.limiter;
-        let asks = std::iter::repeat_with(|| limiter.check(&[charge], now(seconds).wall).outcome);
+        let asks = std::iter::repeat_with(|| limiter.check(&[charge], time_after_noon(seconds).wall).outcome);
         let count = asks
             .take(50)
             .filter(|outcome| *outcome == Outcome::Admitted)
             .count();
-        node.replication.handle_local_change(now(seconds));
+        node.replication.handle_local_change(time_after_noon(seconds));
         count
     }
 
     /// Connects all nodes, and lets them gossip for `rounds` rounds of one second, starting at `from`.
-    fn gossip(nodes: &mut [Node], from: u64, rounds: u64) {
+    fn run_gossip_rounds(nodes: &mut [Node], from: u64, rounds: u64) {
         let all: Vec<_> = nodes
             .iter()
             .map(|node| (node.replication.me().clone(), node.address))
@@ -201,8 +201,9 @@ mod tests {
                     .filter(|(_, at)| *at != node.address)
                     .cloned()
                     .collect();
-                node.replication.handle_membership(&others, now(second));
-                node.replication.handle_timeout(now(second));
+                node.replication
+                    .handle_membership(&others, time_after_noon(second));
+                node.replication.handle_timeout(time_after_noon(second));
             }
             for _ in 0..20 {
                 let sent = nodes
@@ -214,7 +215,7 @@ mod tests {
                         .filter(|node| transmit.to.contains(&node.address))
                     {
                         node.replication
-                            .handle_datagram(&transmit.payload, now(second))
+                            .handle_datagram(&transmit.payload, time_after_noon(second))
                             .unwrap();
                     }
                 }
@@ -222,10 +223,12 @@ mod tests {
         }
     }
 
-    fn snapshot(node: &Node, seconds: u64) -> Vec<DeltaRow> {
+    fn take_snapshot(node: &Node, seconds: u64) -> Vec<DeltaRow> {
         let (mut rows, mut next) = (Vec::new(), Some(0));
         while let Some(from) = next {
-            let (some, then) = node.replication.kept_rows(from, 100, HOUR, now(seconds).wall);
+            let (some, then) = node
+                .replication
+                .kept_rows(from, 100, HOUR, time_after_noon(seconds).wall);
             rows.extend(some);
             next = then;
         }
@@ -235,25 +238,34 @@ mod tests {
 
     #[test]
     fn a_quota_outlives_all_nodes_at_once_and_one_snapshot_is_enough_for_all() {
-        let mut nodes = [start(0, 1, SyncMode::Gossip), start(1, 1, SyncMode::Gossip)];
-        gossip(&mut nodes, 0, 3);
-        assert_eq!(admitted(&mut nodes[0], 3), 6);
-        gossip(&mut nodes, 3, 2);
-        let rows = snapshot(&nodes[1], 5);
+        let mut nodes = [
+            start_node(0, 1, SyncMode::Gossip),
+            start_node(1, 1, SyncMode::Gossip),
+        ];
+        run_gossip_rounds(&mut nodes, 0, 3);
+        assert_eq!(count_admitted_requests(&mut nodes[0], 3), 6);
+        run_gossip_rounds(&mut nodes, 3, 2);
+        let rows = take_snapshot(&nodes[1], 5);
         assert_eq!(rows.len(), 1, "seconds are not kept: {rows:?}");
-        assert_eq!((rows[0].subject.clone(), rows[0].count), (Some(replica(0, 1)), 6));
-        // All nodes restart, and only one has a snapshot.
-        let mut nodes = [start(0, 2, SyncMode::Gossip), start(1, 2, SyncMode::Gossip)];
-        assert_eq!(nodes[1].replication.restore(&rows, now(0)), 1);
         assert_eq!(
-            nodes[1].replication.restore(&rows, now(0)),
+            (rows[0].subject.clone(), rows[0].count),
+            (Some(build_replica_id(0, 1)), 6)
+        );
+        // All nodes restart, and only one has a snapshot.
+        let mut nodes = [
+            start_node(0, 2, SyncMode::Gossip),
+            start_node(1, 2, SyncMode::Gossip),
+        ];
+        assert_eq!(nodes[1].replication.restore(&rows, time_after_noon(0)), 1);
+        assert_eq!(
+            nodes[1].replication.restore(&rows, time_after_noon(0)),
             1,
             "once more changes nothing"
         );
-        assert_eq!(admitted(&mut nodes[1], 0), 0);
-        gossip(&mut nodes, 0, 8);
+        assert_eq!(count_admitted_requests(&mut nodes[1], 0), 0);
+        run_gossip_rounds(&mut nodes, 0, 8);
         assert!(!nodes[1].replication.has_untold());
-        assert_eq!(admitted(&mut nodes[0], 8), 0);
+        assert_eq!(count_admitted_requests(&mut nodes[0], 8), 0);
         assert_eq!(
             nodes[0].replication.stats().rows_adopted + nodes[1].replication.stats().rows_adopted,
             1
@@ -262,14 +274,17 @@ mod tests {
 
     #[test]
     fn what_peers_remember_by_themselves_is_not_told_again() {
-        let mut nodes = [start(0, 1, SyncMode::Gossip), start(1, 1, SyncMode::Gossip)];
-        gossip(&mut nodes, 0, 3);
-        assert_eq!(admitted(&mut nodes[0], 3), 6);
-        gossip(&mut nodes, 3, 2);
-        let rows = snapshot(&nodes[0], 5);
-        nodes[0] = start(0, 2, SyncMode::Gossip);
-        nodes[0].replication.restore(&rows, now(5));
-        gossip(&mut nodes, 5, 8);
+        let mut nodes = [
+            start_node(0, 1, SyncMode::Gossip),
+            start_node(1, 1, SyncMode::Gossip),
+        ];
+        run_gossip_rounds(&mut nodes, 0, 3);
+        assert_eq!(count_admitted_requests(&mut nodes[0], 3), 6);
+        run_gossip_rounds(&mut nodes, 3, 2);
+        let rows = take_snapshot(&nodes[0], 5);
+        nodes[0] = start_node(0, 2, SyncMode::Gossip);
+        nodes[0].replication.restore(&rows, time_after_noon(5));
+        run_gossip_rounds(&mut nodes, 5, 8);
         assert_eq!(
             (
                 nodes[0].replication.has_untold(),
@@ -277,55 +292,58 @@ mod tests {
             ),
             (false, 0)
         );
-        assert_eq!(admitted(&mut nodes[0], 13), 0);
+        assert_eq!(count_admitted_requests(&mut nodes[0], 13), 0);
     }
 
     #[test]
     fn in_local_mode_a_node_goes_on_with_its_own_count() {
-        let mut node = start(0, 1, SyncMode::Local);
-        assert_eq!(admitted(&mut node, 0), 6);
-        let rows = snapshot(&node, 1);
+        let mut node = start_node(0, 1, SyncMode::Local);
+        assert_eq!(count_admitted_requests(&mut node, 0), 6);
+        let rows = take_snapshot(&node, 1);
         assert_eq!(rows[0].subject, None);
-        let mut again = start(0, 2, SyncMode::Local);
-        assert_eq!(again.replication.restore(&rows, now(1)), 1);
-        assert_eq!(admitted(&mut again, 1), 0);
+        let mut again = start_node(0, 2, SyncMode::Local);
+        assert_eq!(again.replication.restore(&rows, time_after_noon(1)), 1);
+        assert_eq!(count_admitted_requests(&mut again, 1), 0);
     }
 
     #[test]
     fn what_a_sliding_window_carries_over_outlives_the_nodes_too() {
-        let start = |generation| start_with(Algorithm::Sliding, 0, generation, SyncMode::Gossip);
+        let start =
+            |generation| start_node_with_algorithm(Algorithm::Sliding, 0, generation, SyncMode::Gossip);
         let mut node = start(1);
-        assert_eq!(admitted(&mut node, 0), 6);
+        assert_eq!(count_admitted_requests(&mut node, 0), 6);
         // A quarter of the next day has passed: three quarters of the last day's six hits count, rounded up.
         let next_morning = 18 * 3_600;
-        let rows = snapshot(&node, next_morning);
+        let rows = take_snapshot(&node, next_morning);
         let mut again = start(2);
-        assert_eq!(again.replication.restore(&rows, now(next_morning)), 1);
-        assert_eq!(admitted(&mut again, next_morning), 1);
-        assert_eq!(snapshot(&again, 3 * 86_400), []);
+        assert_eq!(again.replication.restore(&rows, time_after_noon(next_morning)), 1);
+        assert_eq!(count_admitted_requests(&mut again, next_morning), 1);
+        assert_eq!(take_snapshot(&again, 3 * 86_400), []);
     }
 
     #[test]
     fn what_is_over_or_far_ahead_is_left_out() {
-        let mut node = start(0, 1, SyncMode::Gossip);
-        admitted(&mut node, 0);
-        let rows = snapshot(&node, 0);
+        let mut node = start_node(0, 1, SyncMode::Gossip);
+        count_admitted_requests(&mut node, 0);
+        let rows = take_snapshot(&node, 0);
         let day = 86_400;
-        assert_eq!(snapshot(&node, day), []);
+        assert_eq!(take_snapshot(&node, day), []);
         for seconds in [day, day * 9] {
             assert_eq!(
-                start(0, 2, SyncMode::Gossip)
+                start_node(0, 2, SyncMode::Gossip)
                     .replication
-                    .restore(&rows, now(seconds)),
+                    .restore(&rows, time_after_noon(seconds)),
                 0
             );
         }
         let before = Now {
             wall: UnixMillis(NOON.0 - day * 1_000),
-            ..now(0)
+            ..time_after_noon(0)
         };
         assert_eq!(
-            start(0, 2, SyncMode::Gossip).replication.restore(&rows, before),
+            start_node(0, 2, SyncMode::Gossip)
+                .replication
+                .restore(&rows, before),
             0
         );
     }

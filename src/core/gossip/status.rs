@@ -126,7 +126,7 @@ pub(crate) struct StateView<'a> {
 impl StateView<'_> {
     /// Returns the status of the peers among `replicas`, live ones first.
     pub(crate) fn peers(self, replicas: impl Iterator<Item = OriginIndex>, now: Now) -> Vec<PeerStatus> {
-        let newest = self.logs.get(LOCAL).confirmed();
+        let newest = self.logs.get(LOCAL).confirmed_version();
         let peer = |(index, origin): (OriginIndex, &Origin)| PeerStatus {
             replica: origin.id().clone(),
             address: origin.address(),
@@ -134,8 +134,8 @@ impl StateView<'_> {
             last_heard: origin.last_frame_at().map(|at| now.monotonic.saturating_sub(at)),
             clock_offset_ms: origin.clock_offset_ms(),
             rows: origin.row_count(),
-            refused: origin.rejected_rows(),
-            held: self.logs.get(index).confirmed(),
+            refused: origin.rejected_row_count(),
+            held: self.logs.get(index).confirmed_version(),
             acknowledged: origin.acknowledged_version(),
             unacknowledged: newest.saturating_sub(origin.acknowledged_version()),
         };
@@ -149,7 +149,7 @@ impl StateView<'_> {
     /// Returns the counts of `row` by replica: the current local count, and the last one received for each peer.
     pub(crate) fn counts(self, row: RowRef) -> Vec<(ReplicaId, u64)> {
         let view = self.counters.view(row);
-        let own = view.map(|view| (self.origins.me().clone(), view.own));
+        let own = view.map(|view| (self.origins.local_id().clone(), view.own));
         let peers = self.rows.get(row).into_iter().flat_map(|state| state.peers());
         let peers =
             peers.filter_map(|peer| Some((self.origins.get(peer.origin())?.id().clone(), peer.count())));
@@ -158,9 +158,9 @@ impl StateView<'_> {
     }
 
     /// Returns the tokens of `row` that each replica is known to have granted.
-    pub(crate) fn granted(self, row: RowRef) -> Vec<(ReplicaId, u64)> {
+    pub(crate) fn granted_tokens_by_replica(self, row: RowRef) -> Vec<(ReplicaId, u64)> {
         let granted = |(index, origin): (OriginIndex, &Origin)| {
-            let grants = self.transfers.grants_of(row, index);
+            let grants = self.transfers.grants_made_by(row, index);
             let hits = grants.iter().map(|grant| grant.hits);
             (origin.id().clone(), hits.fold(0, u64::saturating_add))
         };
@@ -169,13 +169,13 @@ impl StateView<'_> {
     }
 
     /// Returns this replica's claim on each log, the local log first.
-    pub(crate) fn claims(self) -> Vec<LogClaim> {
+    pub(crate) fn log_claims(self) -> Vec<LogClaim> {
         let claim = |(index, origin): (OriginIndex, &Origin)| {
             let log = self.logs.get(index);
             let given = log.confirmable_version(origin.is_live());
             LogClaim {
                 log: origin.id().clone(),
-                confirmed: log.confirmed(),
+                confirmed: log.confirmed_version(),
                 given,
                 has_places: log.has_entries_up_to(given),
                 hole: log.hole_version(),
@@ -189,7 +189,7 @@ impl StateView<'_> {
 
     /// Returns the sizes of the rows, the logs and the replica registry.
     pub(crate) fn sizes(self) -> StateSizes {
-        let (windows, listed) = self.rows.window_sizes();
+        let (windows, listed) = self.rows.window_and_slot_counts();
         let mut sizes = StateSizes {
             rows: self.rows.row_count(),
             windows,
@@ -201,10 +201,10 @@ impl StateView<'_> {
             sizes.origins += 1;
             let carries_rows = origin.row_count() > 0 || self.logs.get(index).has_live_rows();
             sizes.origins_with_rows += usize::from(carries_rows);
-            sizes.log_entries = sizes.log_entries.max(log.entries);
-            sizes.pending = sizes.pending.max(log.pending_rows);
-            sizes.received = sizes.received.max(log.ranges);
-            sizes.unplaced += log.unlogged_rows;
+            sizes.log_entries = sizes.log_entries.max(log.entry_count);
+            sizes.pending = sizes.pending.max(log.pending_row_count);
+            sizes.received = sizes.received.max(log.unconfirmed_range_count);
+            sizes.unplaced += log.unlogged_row_count;
         }
         sizes
     }

@@ -7,48 +7,48 @@ use weir_rules::Now;
 
 use super::peers::stall::{GossipStatus, StallActions};
 use crate::counters::Counters;
-use crate::gossip::codec::NodeCondition;
+use crate::gossip::codec::NodeHealth;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::LOCAL;
-use crate::lease::{LeaseSupport, Leases};
+use crate::lease::{Leases, PeerLeaseSupport};
 
 impl Leases {
     /// Handles one iteration of the gossip thread, after it has read all or part of its socket.
-    pub(crate) fn handle_iteration(
+    pub(crate) fn handle_gossip_iteration(
         &mut self,
         known: KnownState<'_>,
         mut status: GossipStatus,
         now: Now,
     ) -> StallActions {
         // Peers ignore a node that they consider dead, so that node would serve alone, like one side of a partition.
-        status.is_caught_up &= !self.stall_detector.is_running() && self.peers.is_condition_confirmed();
-        let was_lagging = self.stall_detector.condition(now.monotonic) == NodeCondition::Lagging;
+        status.is_caught_up &= !self.stall_detector.is_running() && self.peers.is_local_health_acked();
+        let was_lagging = self.stall_detector.health(now.monotonic) == NodeHealth::Lagging;
         let settling = || self.peers.propagation_time();
-        let reaction = self.stall_detector.handle_iteration(status, settling, now);
-        if self.support == LeaseSupport::None {
+        let reaction = self.stall_detector.handle_gossip_iteration(status, settling, now);
+        if self.peer_support == PeerLeaseSupport::None {
             return reaction;
         }
         if reaction.must_give_up_leases {
             self.drop_leases(known.counters, now);
         }
-        let condition = self.stall_detector.condition(now.monotonic);
-        if condition == NodeCondition::Lagging {
-            self.health.lags += u64::from(!was_lagging);
-            self.health.last_lag = Some(now.wall);
+        let condition = self.stall_detector.health(now.monotonic);
+        if condition == NodeHealth::Lagging {
+            self.health.lag_count += u64::from(!was_lagging);
+            self.health.last_lag_at = Some(now.wall);
         }
         // A departing node announces that it lags, so all peers replace it at once and none waits for it.
         let condition = if self.pools.is_leaving {
-            NodeCondition::Lagging
+            NodeHealth::Lagging
         } else {
             condition
         };
-        let has_changed = self.peers.set_condition(condition, known.origins, now);
-        if has_changed && self.peers.is_lagging() {
+        let has_changed = self.peers.set_local_health(condition, known.origins, now);
+        if has_changed && self.peers.is_local_node_lagging() {
             // Arbiters now write off the unused leases of this node.
             self.windows.drop_explicit_leases(known.counters);
             self.must_push_counts = true;
         }
-        self.needs_arbiter_review |= has_changed;
+        self.may_have_new_arbiters |= has_changed;
         reaction
     }
 
@@ -63,23 +63,23 @@ impl Leases {
     }
 
     /// Returns and clears the flag that all counts must be pushed now, because the arbiters changed or this node began to lag.
-    pub(crate) fn take_push_request(&mut self) -> bool {
+    pub(crate) fn take_must_push_counts(&mut self) -> bool {
         std::mem::take(&mut self.must_push_counts)
     }
 
-    pub(crate) fn handover_count(&self) -> u64 {
-        self.handover_count
+    pub(crate) fn arbiter_change_count(&self) -> u64 {
+        self.arbiter_change_count
     }
 
     /// Drops all leases and ledgers after a stall, during which peers may have reassigned them and used another arbiter.
     fn drop_leases(&mut self, counters: &Counters, now: Now) {
-        self.health.stalls += 1;
-        self.health.last_stall = Some(now.wall);
+        self.health.stall_count += 1;
+        self.health.last_stall_at = Some(now.wall);
         self.windows.drop_explicit_leases(counters);
-        self.peers.announce_change(now);
+        self.peers.announce_health_and_layout(now);
         self.windows.ledgers.retain(|_| false);
         self.pools.drop_leases(counters, now);
-        self.needs_arbiter_review = true;
+        self.may_have_new_arbiters = true;
     }
 
     /// Applies any change of the arbiters, and returns whether there was one.
@@ -93,7 +93,7 @@ impl Leases {
         }
         let is_handover = !self.arbiters.is_empty();
         self.must_push_counts |= is_handover;
-        self.handover_count += u64::from(is_handover);
+        self.arbiter_change_count += u64::from(is_handover);
         self.arbiters.clone_from(arbiters);
         let ledgers = &mut self.windows.ledgers;
         ledgers.retain(|row| self.peers.arbiter(row.key) == LOCAL);

@@ -7,12 +7,12 @@ use weir_rules::{LinkHealth, LinkState, NodeId, Now, UnixMillis};
 use super::Leases;
 use super::peers::link::Link;
 use crate::counters::Counters;
-use crate::gossip::codec::NodeCondition;
+use crate::gossip::codec::NodeHealth;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origins;
 
 /// The delay before a suspected peer is reported. It exceeds the 3 s or so that membership takes to detect a crash.
-const REPORT_DELAY: Duration = Duration::from_secs(5);
+const SUSPECTED_PEER_REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// An incident stays in `weir status` for this long.
 const INCIDENT_TTL: Duration = Duration::from_secs(60);
@@ -23,11 +23,11 @@ pub enum LeaseIncident {
     /// A request was decided without the lease that it needed.
     Timeout,
     /// This node gave up its leases after a stall.
-    Stall,
+    NodeStalled,
     /// This node read its peers' datagrams late.
-    Lag,
+    NodeLagged,
     /// This node wrote off the leases of an unresponsive peer, and replaced that peer as an arbiter.
-    Takeover(NodeId),
+    ArbiterTakeover(NodeId),
 }
 
 /// Returns the incidents that `weir status` shows at `now`.
@@ -36,9 +36,9 @@ pub fn lease_incidents(health: &LeaseHealth, counters: &Counters, now: UnixMilli
     let last_timeout = counters.last_lease_timeout();
     let incidents = [
         last_timeout.map(|at| (at, LeaseIncident::Timeout)),
-        health.last_stall.map(|at| (at, LeaseIncident::Stall)),
-        health.last_lag.map(|at| (at, LeaseIncident::Lag)),
-        health.last_takeover.clone(),
+        health.last_stall_at.map(|at| (at, LeaseIncident::NodeStalled)),
+        health.last_lag_at.map(|at| (at, LeaseIncident::NodeLagged)),
+        health.last_arbiter_takeover.clone(),
     ];
     let incidents = incidents.into_iter().flatten();
     let recent = incidents.filter(|(at, _)| now.since(*at) < INCIDENT_TTL);
@@ -55,63 +55,64 @@ pub struct LeaseHealth {
     pub requests: u64,
     /// Recalls sent as an arbiter since the start.
     pub recalls: u64,
-    pub(crate) stalls: u64,
-    pub(crate) last_stall: Option<UnixMillis>,
-    pub(crate) lags: u64,
-    pub(crate) last_lag: Option<UnixMillis>,
-    last_takeover: Option<(UnixMillis, LeaseIncident)>,
+    pub(crate) stall_count: u64,
+    pub(crate) last_stall_at: Option<UnixMillis>,
+    pub(crate) lag_count: u64,
+    pub(crate) last_lag_at: Option<UnixMillis>,
+    last_arbiter_takeover: Option<(UnixMillis, LeaseIncident)>,
 }
 
 impl LeaseHealth {
     /// Returns the number of stalls since the start after which this node gave up its leases.
     #[doc(hidden)]
     #[must_use]
-    pub fn stalls(&self) -> u64 {
-        self.stalls
+    pub fn stall_count(&self) -> u64 {
+        self.stall_count
     }
 
     /// Returns the end of the last stall after which this node gave up its leases.
     #[doc(hidden)]
     #[must_use]
-    pub fn last_stall(&self) -> Option<UnixMillis> {
-        self.last_stall
+    pub fn last_stall_at(&self) -> Option<UnixMillis> {
+        self.last_stall_at
     }
 
     /// Returns the number of periods since the start in which this node read its peers' datagrams late.
     #[doc(hidden)]
     #[must_use]
-    pub fn lags(&self) -> u64 {
-        self.lags
+    pub fn lag_count(&self) -> u64 {
+        self.lag_count
     }
 
     /// Returns the end of the last period in which this node read its peers' datagrams late.
     #[doc(hidden)]
     #[must_use]
-    pub fn last_lag(&self) -> Option<UnixMillis> {
-        self.last_lag
+    pub fn last_lag_at(&self) -> Option<UnixMillis> {
+        self.last_lag_at
     }
 }
 
 impl Leases {
     /// Records an incident for a newly suspected `peer`. A peer that announced a lag is skipped: it reports that itself, or is
     /// leaving.
-    pub(crate) fn record_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
-        let condition = self.peers.link(peer).map(Link::condition);
-        let is_explained = self.peers.is_lagging() || condition == Some(NodeCondition::Lagging);
+    pub(crate) fn record_arbiter_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
+        let condition = self.peers.link(peer).map(Link::peer_health);
+        let is_explained = self.peers.is_local_node_lagging() || condition == Some(NodeHealth::Lagging);
         if let Some(origin) = origins.get(peer).filter(|_| !is_explained) {
-            self.health.last_takeover = Some((now.wall, LeaseIncident::Takeover(origin.id().node.clone())));
+            self.health.last_arbiter_takeover =
+                Some((now.wall, LeaseIncident::ArbiterTakeover(origin.id().node.clone())));
         }
     }
 
     pub(crate) fn health(&self, origins: &Origins, now: Now) -> LeaseHealth {
         let links = origins.live().map(|(index, origin)| {
             let link = self.peers.link(index);
-            let is_recent = |at: Duration| now.monotonic < at + REPORT_DELAY;
+            let is_recent = |at: Duration| now.monotonic < at + SUSPECTED_PEER_REPORT_DELAY;
             let state = match link {
                 None => LinkState::Unsupported,
                 // A CPU-starved node drops datagrams on any network, and reports that problem itself.
-                Some(link) if link.last_slow_frame_at().is_some_and(is_recent) => LinkState::Healthy,
-                Some(link) if link.suspected_for(now.monotonic) >= Some(REPORT_DELAY) => {
+                Some(link) if link.last_unhealthy_frame_at().is_some_and(is_recent) => LinkState::Healthy,
+                Some(link) if link.suspected_for(now.monotonic) >= Some(SUSPECTED_PEER_REPORT_DELAY) => {
                     LinkState::Unreachable
                 }
                 Some(link) if link.drops_large_frames() => LinkState::DropsLargeDatagrams,
@@ -121,7 +122,7 @@ impl Leases {
         });
         LeaseHealth {
             links: links.collect(),
-            requests: self.peers.requests_sent,
+            requests: self.peers.lease_requests_sent,
             recalls: self.peers.recalls_sent,
             ..self.health.clone()
         }

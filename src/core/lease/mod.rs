@@ -27,7 +27,7 @@ use std::time::Duration;
 use weir_rules::{Now, RowKey};
 
 use crate::counters::Counters;
-use crate::gossip::codec::{LeaseFrame, LeaseMessage, NodeCondition};
+use crate::gossip::codec::{LeaseFrame, LeaseMessage, NodeHealth};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::LOCAL;
@@ -50,7 +50,7 @@ const LOOPBACK_ROUNDS_MAX: usize = 8;
 
 /// The set of nodes that support lease frames.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum LeaseSupport {
+pub(super) enum PeerLeaseSupport {
     /// This node does not support leases.
     #[default]
     None,
@@ -61,15 +61,15 @@ pub(super) enum LeaseSupport {
 /// The leases of one node. Tracks the peers and the stalls, and dispatches events to each type of lease.
 #[derive(Default)]
 pub(super) struct Leases {
-    support: LeaseSupport,
+    peer_support: PeerLeaseSupport,
     /// The maximum time that a request waits for a lease. If zero, local requests ignore leases, but peers are still served.
-    wait_max: Duration,
+    request_wait_max: Duration,
     peers: Peers,
     stall_detector: StallDetector,
     /// The arbiters as of the last review.
     arbiters: Arbiters,
     must_push_counts: bool,
-    handover_count: u64,
+    arbiter_change_count: u64,
     /// Until this time, ledgers collect reports but grant nothing.
     grants_resume_at: Duration,
     /// Whether the last flush skipped allocation, because of `grants_resume_at` or a stall.
@@ -77,21 +77,21 @@ pub(super) struct Leases {
     windows: WindowLeases,
     pools: PoolLeases,
     /// Whether the arbiters may have changed.
-    needs_arbiter_review: bool,
+    may_have_new_arbiters: bool,
     has_legacy_peers: bool,
     /// The incident history. The links and message counts are filled in when it is read.
     health: LeaseHealth,
 }
 
 impl Leases {
-    pub(super) fn set_wait_max(&mut self, known: KnownState<'_>, wait_max: Duration) {
-        self.wait_max = wait_max;
+    pub(super) fn set_request_wait_max(&mut self, known: KnownState<'_>, wait_max: Duration) {
+        self.request_wait_max = wait_max;
         self.handle_membership(known);
     }
 
-    pub(super) fn set_support(&mut self, known: KnownState<'_>, support: LeaseSupport) {
-        if self.support != support {
-            self.support = support;
+    pub(super) fn set_peer_support(&mut self, known: KnownState<'_>, support: PeerLeaseSupport) {
+        if self.peer_support != support {
+            self.peer_support = support;
             self.handle_membership(known);
         }
     }
@@ -99,28 +99,29 @@ impl Leases {
     /// Updates the nodes that take part in leases after the live peers have changed.
     pub(super) fn handle_membership(&mut self, known: KnownState<'_>) {
         let takes_part =
-            |id| matches!(&self.support, LeaseSupport::AllExcept(legacy) if !legacy.contains(id));
+            |id| matches!(&self.peer_support, PeerLeaseSupport::AllExcept(legacy) if !legacy.contains(id));
         let members = known.origins.live().filter(|(_, origin)| takes_part(origin.id()));
         let members: BTreeSet<_> = members.map(|(peer, _)| peer).collect();
         self.has_legacy_peers = members.len() < known.origins.peer_addrs().len();
         for gone in self.peers.set_members(&members, known.origins) {
             let ledgers = self.windows.ledgers.values_mut();
-            ledgers.for_each(|ledger| ledger.forget(gone));
-            self.pools.forget(gone);
+            ledgers.for_each(|ledger| ledger.remove_node(gone));
+            self.pools.remove_node(gone);
         }
-        let nodes = self.peers.nodes();
+        let nodes = self.peers.node_count();
         let (smallest, largest) = self.peers.cluster_size_range;
-        self.set_cluster_sizes(known, (smallest.min(nodes), largest.max(nodes)));
-        self.needs_arbiter_review = true;
+        self.set_cluster_size_range(known, (smallest.min(nodes), largest.max(nodes)));
+        self.may_have_new_arbiters = true;
     }
 
-    fn set_cluster_sizes(&mut self, known: KnownState<'_>, (smallest, largest): (u64, u64)) {
+    fn set_cluster_size_range(&mut self, known: KnownState<'_>, (smallest, largest): (u64, u64)) {
         self.peers.cluster_size_range = (smallest.max(2), largest);
         let live = known.origins.live();
-        let older = live
-            .filter(|(peer, origin)| self.peers.link(*peer).is_some() && origin.id() < known.origins.me());
+        let older = live.filter(|(peer, origin)| {
+            self.peers.link(*peer).is_some() && origin.id() < known.origins.local_id()
+        });
         let small = |count| u16::try_from(count).unwrap_or(u16::MAX);
-        let scope = if self.wait_max.is_zero() || self.peers.nodes() < 2 {
+        let scope = if self.request_wait_max.is_zero() || self.peers.node_count() < 2 {
             LeaseScope::FREE
         } else {
             LeaseScope::new(small(older.count() as u64), small(largest))
@@ -136,18 +137,18 @@ impl Leases {
         frame: &LeaseFrame,
         now: Now,
     ) {
-        if self.support == LeaseSupport::None {
+        if self.peer_support == PeerLeaseSupport::None {
             return;
         }
-        if frame.probe.is_some() {
+        if frame.probe_timestamp.is_some() {
             self.stall_detector.handle_probe(now.monotonic);
         }
-        let is_behind = self.stall_detector.is_draining(now.monotonic)
-            || self.stall_detector.condition(now.monotonic) == NodeCondition::Lagging;
+        let is_behind = self.stall_detector.is_draining_socket(now.monotonic)
+            || self.stall_detector.health(now.monotonic) == NodeHealth::Lagging;
         let peers = &mut self.peers;
-        if peers.handle_header(sender, frame, is_behind, known.origins, now.monotonic) {
+        if peers.handle_frame_header(sender, frame, is_behind, known.origins, now.monotonic) {
             // Grants in this frame are void if its sender has ceased to arbitrate.
-            self.review_all(known.counters, now);
+            self.reevaluate_all_leases(known.counters, now);
         }
         for (key, message) in &frame.messages {
             self.handle_message(known, sender, *key, *message, now);
@@ -170,7 +171,7 @@ impl Leases {
         match message {
             LeaseMessage::PoolReport(report) => self.pools.handle_report(cx, from, pool, &report),
             // The arbiter may have reassigned the slots or tokens during the stall, so they are requested again.
-            LeaseMessage::PoolGrant(_) if self.stall_detector.is_draining(now.monotonic) => {}
+            LeaseMessage::PoolGrant(_) if self.stall_detector.is_draining_socket(now.monotonic) => {}
             LeaseMessage::PoolGrant(grant) => self.pools.handle_grant(cx, pool, &grant),
             LeaseMessage::PoolRecall(recall) => self.pools.handle_recall(cx, from, pool, recall),
             LeaseMessage::Grant(grant) => {
@@ -185,7 +186,7 @@ impl Leases {
     }
 
     /// Handles new local or remote hits in `row`, which is not in bounded mode.
-    pub(super) fn handle_count(
+    pub(super) fn handle_new_hits(
         &mut self,
         counters: &Counters,
         row: RowRef,
@@ -194,11 +195,11 @@ impl Leases {
         now: Now,
     ) {
         let cx = &mut self.peers.context(counters, now);
-        self.windows.handle_count(cx, row, view, is_local);
+        self.windows.handle_new_hits(cx, row, view, is_local);
     }
 
     /// Handles requests that are waiting for a lease of `row`.
-    pub(super) fn handle_demand(&mut self, counters: &Counters, row: RowRef, now: Now) {
+    pub(super) fn handle_waiting_requests(&mut self, counters: &Counters, row: RowRef, now: Now) {
         let cx = &mut self.peers.context(counters, now);
         self.windows.handle_demand(cx, row);
     }
@@ -206,26 +207,26 @@ impl Leases {
     /// Sends reports for the pools that requests are waiting for.
     pub(super) fn handle_pool_changes(&mut self, counters: &Counters, now: Now) {
         let cx = &mut self.peers.context(counters, now);
-        self.pools.handle_changes(cx);
+        self.pools.send_urgent_reports(cx);
     }
 
     /// Reports this node's costs and saves its bucket levels before it shuts down.
-    pub(super) fn handle_leave(&mut self, counters: &Counters, now: Now) {
+    pub(super) fn handle_local_leave(&mut self, counters: &Counters, now: Now) {
         let cx = &mut self.peers.context(counters, now);
-        self.pools.handle_leave(cx);
+        self.pools.handle_shutdown(cx);
     }
 
     /// Returns and clears the flag that the bucket levels just saved must be pushed now.
-    pub(super) fn take_urgent_levels(&mut self) -> bool {
-        std::mem::take(&mut self.pools.must_push_levels)
+    pub(super) fn take_must_push_levels(&mut self) -> bool {
+        std::mem::take(&mut self.pools.must_push_bucket_levels)
     }
 
     /// Retransmits requests, recalls and probes.
     pub(super) fn handle_timeout(&mut self, known: KnownState<'_>, now: Now) {
         let is_behind = self.stall_detector.has_socket_backlog(now.monotonic);
         if let Some(suspect) = self.peers.handle_timeout(is_behind, known.origins, now.monotonic) {
-            self.record_takeover(known.origins, suspect, now);
-            self.needs_arbiter_review = true;
+            self.record_arbiter_takeover(known.origins, suspect, now);
+            self.may_have_new_arbiters = true;
         }
         let cx = &mut self.peers.context(known.counters, now);
         self.windows.handle_timeout(cx);
@@ -235,22 +236,22 @@ impl Leases {
     /// Probes peers and drops idle state.
     pub(super) fn handle_tick(&mut self, known: KnownState<'_>, now: Now) {
         self.peers.handle_tick(now.monotonic);
-        let nodes = self.peers.nodes();
+        let nodes = self.peers.node_count();
         if self.peers.cluster_size_range != (nodes.max(2), nodes)
-            && !self.needs_arbiter_review
+            && !self.may_have_new_arbiters
             && now.monotonic >= self.pools.implicit_leases_resume_at
         {
-            self.set_cluster_sizes(known, (nodes, nodes));
+            self.set_cluster_size_range(known, (nodes, nodes));
         }
         let cx = &mut self.peers.context(known.counters, now);
-        self.windows.close_idle_accounts(cx);
+        self.windows.close_idle_held_leases(cx);
         self.pools.handle_tick(cx);
-        self.windows.drop_idle_ledgers(self.peers.timeout(), now);
+        self.windows.drop_idle_ledgers(self.peers.reply_timeout(), now);
     }
 
     /// Returns whether every live node takes part in leases and is reachable.
-    pub(super) fn covers_all_nodes(&self) -> bool {
-        !self.has_legacy_peers && self.peers.reachable().len() as u64 == self.peers.nodes()
+    pub(super) fn are_all_nodes_participating(&self) -> bool {
+        !self.has_legacy_peers && self.peers.reachable_nodes().len() as u64 == self.peers.node_count()
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Duration> {
@@ -264,7 +265,8 @@ impl Leases {
         let timers = [
             allocation,
             self.stall_detector.poll_timeout(),
-            (self.needs_arbiter_review || !self.peers.loopback_messages.is_empty()).then_some(Duration::ZERO),
+            (self.may_have_new_arbiters || !self.peers.loopback_messages.is_empty())
+                .then_some(Duration::ZERO),
             self.windows.holdings.poll_timeout(),
             self.peers.poll_timeout(),
             self.pools.holdings.poll_timeout(),
@@ -273,22 +275,22 @@ impl Leases {
     }
 
     /// Reevaluates all leases after the members, their conditions or the arbiters may have changed.
-    fn review_all(&mut self, counters: &Counters, now: Now) {
-        self.needs_arbiter_review = false;
+    fn reevaluate_all_leases(&mut self, counters: &Counters, now: Now) {
+        self.may_have_new_arbiters = false;
         let arbiters_changed = self.update_arbiters(now);
         let cx = &mut self.peers.context(counters, now);
-        self.windows.review_all(cx);
-        self.pools.review_all(cx, arbiters_changed);
+        self.windows.review_leases_and_ledgers(cx);
+        self.pools.review_all_pools(cx, arbiters_changed);
     }
 
     /// Completes the work that the last events have caused, and queues the resulting frames.
     pub(super) fn flush(&mut self, known: KnownState<'_>, outbox: &mut Outbox, now: Now) {
-        if self.stall_detector.is_draining(now.monotonic) {
+        if self.stall_detector.is_draining_socket(now.monotonic) {
             // The first frame after a stall must state the resulting condition.
             return;
         }
-        if self.needs_arbiter_review {
-            self.review_all(known.counters, now);
+        if self.may_have_new_arbiters {
+            self.reevaluate_all_leases(known.counters, now);
         }
         let cx = &mut self.peers.context(known.counters, now);
         self.pools.apply_bucket_changes(cx);

@@ -9,7 +9,7 @@ pub(crate) struct TimedTable<K, V> {
     entries: HashMap<K, Box<TimedEntry<V>>>,
     timers: BTreeSet<(Duration, K)>,
     /// Each key once, with a time at or before its last use.
-    by_age: VecDeque<(Duration, K)>,
+    keys_by_last_use: VecDeque<(Duration, K)>,
 }
 
 struct TimedEntry<V> {
@@ -23,7 +23,7 @@ impl<K, V> Default for TimedTable<K, V> {
         Self {
             entries: HashMap::new(),
             timers: BTreeSet::new(),
-            by_age: VecDeque::new(),
+            keys_by_last_use: VecDeque::new(),
         }
     }
 }
@@ -42,9 +42,9 @@ impl<K: Copy + Ord + Hash, V> TimedTable<K, V> {
     }
 
     /// Returns the value of `key`, creating it if necessary, and marks it as used.
-    pub(crate) fn touch(&mut self, key: K, now: Duration, create: impl FnOnce() -> V) -> &mut V {
+    pub(crate) fn touch_or_insert(&mut self, key: K, now: Duration, create: impl FnOnce() -> V) -> &mut V {
         let tracked = self.entries.entry(key).or_insert_with(|| {
-            self.by_age.push_back((now, key));
+            self.keys_by_last_use.push_back((now, key));
             Box::new(TimedEntry {
                 value: create(),
                 used_at: now,
@@ -77,7 +77,7 @@ impl<K: Copy + Ord + Hash, V> TimedTable<K, V> {
     pub(crate) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
         self.entries.retain(|key, _| keep(key));
         self.timers.retain(|(_, key)| keep(key));
-        self.by_age.retain(|(_, key)| keep(key));
+        self.keys_by_last_use.retain(|(_, key)| keep(key));
     }
 
     pub(crate) fn keys(&self) -> Vec<K> {
@@ -121,12 +121,13 @@ impl<K: Copy + Ord + Hash, V> TimedTable<K, V> {
     /// Removes and returns an entry that has no timer and was last used before `cutoff`.
     pub(crate) fn pop_idle(&mut self, cutoff: Duration) -> Option<(K, V)> {
         loop {
-            let (_, key) = self.by_age.pop_front_if(|(at, _)| *at < cutoff)?;
+            let (_, key) = self.keys_by_last_use.pop_front_if(|(at, _)| *at < cutoff)?;
             let tracked = self.entries.get(&key)?;
             if tracked.timer.is_none() && tracked.used_at < cutoff {
                 return self.entries.remove(&key).map(|tracked| (key, tracked.value));
             }
-            self.by_age.push_back((tracked.used_at.max(cutoff), key));
+            self.keys_by_last_use
+                .push_back((tracked.used_at.max(cutoff), key));
         }
     }
 }

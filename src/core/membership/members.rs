@@ -17,10 +17,10 @@ use crate::replica::{NodeId, ReplicaId};
 
 /// How long a vanished node still counts as sharing the limits. It is longer than a restart, so that the node count that
 /// divides the significance threshold does not change with every flap.
-const DEAD_GRACE: Duration = Duration::from_secs(10);
+const DEAD_NODE_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// How long a replica is retained after it was first seen dead, even if membership has dropped it. The admin API lists it, and
 /// this node keeps contacting it, because it may only be partitioned.
-const DEAD_RETENTION: Duration = Duration::from_secs(600);
+const DEAD_REPLICA_RETENTION: Duration = Duration::from_secs(600);
 
 /// A replica in the cluster view: live, or recently dead.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,9 +90,9 @@ pub struct MemberReport {
     /// The replica's gossip address.
     pub address: SocketAddr,
     /// Whether the failure detector considers the replica alive.
-    pub live: bool,
+    pub is_live: bool,
     /// Whether the replica sends datagrams without sequence numbers, as nodes of the first release do.
-    pub is_unnumbered: bool,
+    pub lacks_sequence_numbers: bool,
     /// The metadata that the replica publishes.
     pub attributes: Attributes,
 }
@@ -175,10 +175,10 @@ impl Default for ClusterView {
 
 /// Builds cluster views from member reports, and tracks recently dead replicas.
 pub struct MemberTable {
-    local: ReplicaId,
+    local_replica: ReplicaId,
     replicas_min: u32,
-    // The time at which each peer was last live. Entries expire after `DEAD_GRACE`, so membership bounds the size.
-    last_live: BTreeMap<NodeId, Duration>,
+    // The time at which each peer was last live. Entries expire after `DEAD_NODE_GRACE_PERIOD`, so membership bounds the size.
+    last_seen_live_at: BTreeMap<NodeId, Duration>,
     /// For each dead replica, the time at which it was first seen dead, and its last report.
     dead: BTreeMap<ReplicaId, (Duration, MemberReport)>,
 }
@@ -188,44 +188,44 @@ impl MemberTable {
     #[must_use]
     pub fn new(local: ReplicaId, replicas_min: u32) -> Self {
         Self {
-            local,
+            local_replica: local,
             replicas_min,
-            last_live: BTreeMap::new(),
+            last_seen_live_at: BTreeMap::new(),
             dead: BTreeMap::new(),
         }
     }
 
     /// Returns the cluster view for `reports` at the monotonic time `now`.
-    pub fn view(&mut self, mut reports: Vec<MemberReport>, now: Duration) -> ClusterView {
-        self.retain_dead(&mut reports, now);
+    pub fn build_cluster_view(&mut self, mut reports: Vec<MemberReport>, now: Duration) -> ClusterView {
+        self.track_dead_replicas(&mut reports, now);
         reports.sort_by(|a, b| a.replica.cmp(&b.replica));
         let newest = newest_generations(&reports);
         let mut view = ClusterView::default();
         for report in reports {
-            let is_self = report.replica == self.local;
+            let is_self = report.replica == self.local_replica;
             let replica = &report.replica;
             let live = is_self
-                || (report.live
-                    && replica.node != self.local.node
+                || (report.is_live
+                    && replica.node != self.local_replica.node
                     && newest.get(&replica.node) == Some(&replica.generation)
                     && report.attributes.presence != Presence::Left);
             if live && !is_self {
-                self.last_live.insert(replica.node.clone(), now);
+                self.last_seen_live_at.insert(replica.node.clone(), now);
                 view.peers.push((replica.clone(), report.address));
             }
             if live {
                 // Nodes of the first release publish no frame version.
                 let supported = report.attributes.frame_version.unwrap_or(FRAME_VERSION_MIN);
                 view.frame_version = view.frame_version.min(supported);
-                view.has_unnumbered |= report.is_unnumbered;
+                view.has_unnumbered |= report.lacks_sequence_numbers;
             }
             if report.attributes.presence == Presence::Left && !live {
                 // The node left gracefully, so it no longer shares the limits.
-                self.last_live.remove(&replica.node);
+                self.last_seen_live_at.remove(&replica.node);
             }
-            view.superseded |= report.live
-                && replica.node == self.local.node
-                && replica.generation > self.local.generation
+            view.superseded |= report.is_live
+                && replica.node == self.local_replica.node
+                && replica.generation > self.local_replica.generation
                 && report.attributes.presence != Presence::Left;
             if let Some(ModeAnnouncement { set: mode, .. }) = report.attributes.mode
                 && view.mode.is_none_or(|newest| mode.supersedes(newest))
@@ -240,17 +240,17 @@ impl MemberTable {
                 attributes: report.attributes,
             });
         }
-        self.last_live
-            .retain(|_, last| now.saturating_sub(*last) < DEAD_GRACE);
-        let others = u32::try_from(self.last_live.len()).unwrap_or(u32::MAX);
+        self.last_seen_live_at
+            .retain(|_, last| now.saturating_sub(*last) < DEAD_NODE_GRACE_PERIOD);
+        let others = u32::try_from(self.last_seen_live_at.len()).unwrap_or(u32::MAX);
         view.replicas = others.saturating_add(1).max(self.replicas_min);
         view
     }
 
     /// Records the dead replicas in `reports`, and appends the retained ones that membership no longer reports.
-    fn retain_dead(&mut self, reports: &mut Vec<MemberReport>, now: Duration) {
+    fn track_dead_replicas(&mut self, reports: &mut Vec<MemberReport>, now: Duration) {
         for report in reports.iter() {
-            if report.live {
+            if report.is_live {
                 self.dead.remove(&report.replica);
             } else {
                 let since = self.dead.get(&report.replica).map_or(now, |(since, _)| *since);
@@ -258,7 +258,7 @@ impl MemberTable {
             }
         }
         self.dead
-            .retain(|_, (since, _)| now.saturating_sub(*since) < DEAD_RETENTION);
+            .retain(|_, (since, _)| now.saturating_sub(*since) < DEAD_REPLICA_RETENTION);
         let seen: BTreeSet<&ReplicaId> = reports.iter().map(|report| &report.replica).collect();
         let forgotten = self
             .dead
@@ -275,7 +275,7 @@ fn newest_generations(reports: &[MemberReport]) -> BTreeMap<NodeId, crate::repli
     // Later entries win, and the reports are sorted by generation.
     reports
         .iter()
-        .filter(|report| report.live)
+        .filter(|report| report.is_live)
         .map(|report| (report.replica.node.clone(), report.replica.generation))
         .collect()
 }

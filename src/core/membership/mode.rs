@@ -15,7 +15,7 @@ use crate::decide::Limiter;
 
 /// The delay before a switch to or from bounded mode takes effect: fifty membership rounds at the default interval. Every node
 /// must learn of the switch by then, or the windows that start soon after have no shares.
-pub(super) const SWITCH_DELAY: Duration = Duration::from_secs(5);
+pub(super) const BOUNDED_MODE_SWITCH_DELAY: Duration = Duration::from_secs(5);
 
 /// A sync mode and the Lamport version at which it was set. Version 0 is the node's own configuration, which no other node
 /// adopts. The value is the same on every node, regardless of when it arrived.
@@ -83,7 +83,7 @@ impl ModeVersion {
         }
         let is_switch = mode != self.mode && (self.is_bounded() || mode == SyncMode::Bounded);
         let from = if is_switch {
-            now.plus(SWITCH_DELAY)
+            now.plus(BOUNDED_MODE_SWITCH_DELAY)
         } else {
             self.from
         };

@@ -10,7 +10,7 @@ pub enum CapacityLoss {
     /// A counter of a current window was evicted.
     CounterEvicted,
     /// An evicted count was merged with those of other keys, so new clients can start above zero.
-    CountMerged,
+    EvictedCountMerged,
     /// A counter was not created, because the table had no row to evict.
     CounterRejected,
     /// A counter was not created, because too many windows are in use.
@@ -29,7 +29,7 @@ impl CapacityLoss {
     /// All variants.
     pub const ALL: &[Self] = &[
         Self::CounterEvicted,
-        Self::CountMerged,
+        Self::EvictedCountMerged,
         Self::CounterRejected,
         Self::WindowRejected,
         Self::CountSaturated,
@@ -43,7 +43,7 @@ impl CapacityLoss {
     pub fn label(self) -> &'static str {
         match self {
             Self::CounterEvicted => "counter_evicted",
-            Self::CountMerged => "count_merged",
+            Self::EvictedCountMerged => "count_merged",
             Self::CounterRejected => "counter_refused",
             Self::WindowRejected => "window_refused",
             Self::CountSaturated => "count_saturated",

@@ -10,12 +10,12 @@ use arc_swap::ArcSwap;
 use smallvec::SmallVec;
 use weir_rules::{CompanionKind, Period, RuleId, UnixMillis, Window};
 
-use super::schedule::{Policy, RowRole, Schedule};
+use super::schedule::{PolicySchedule, RowRole, WindowPolicy};
 
 /// The schedule of each (rule, period).
-type Schedules = HashMap<RuleId, Schedule>;
+type Schedules = HashMap<RuleId, PolicySchedule>;
 /// The previous schedules of each (rule, period), oldest first, each with the time at which it was replaced.
-type History = HashMap<RuleId, SmallVec<[(UnixMillis, Schedule); 1]>>;
+type ScheduleHistory = HashMap<RuleId, SmallVec<[(UnixMillis, PolicySchedule); 1]>>;
 
 /// The most changes retained per (rule, period). Only frequent limit changes under month-long windows reach this.
 const SCHEDULE_HISTORY_MAX: usize = 16;
@@ -23,14 +23,14 @@ const SCHEDULE_HISTORY_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct Policies {
     current: ArcSwap<Schedules>,
-    history: ArcSwap<History>,
+    schedule_history: ArcSwap<ScheduleHistory>,
 }
 
 impl Policies {
     /// Activates `next` at `now`, and retains the schedules that it replaces. Only one thread may call this at a time.
-    pub(super) fn replace(&self, next: Schedules, now: UnixMillis) {
+    pub(super) fn replace_schedules(&self, next: Schedules, now: UnixMillis) {
         let previous = self.current.load();
-        let mut history = History::clone(&self.history.load());
+        let mut history = ScheduleHistory::clone(&self.schedule_history.load());
         history.retain(|rule, _| next.contains_key(rule));
         for (rule, schedule) in previous.iter() {
             if next.get(rule).is_some_and(|next| next != schedule) {
@@ -41,29 +41,35 @@ impl Policies {
                 changes.push((now, schedule.clone()));
             }
         }
-        self.history.store(Arc::new(history));
+        self.schedule_history.store(Arc::new(history));
         self.current.store(Arc::new(next));
     }
 
     /// Returns the policy of `window` of `rule`; `None` for an unknown rule.
-    pub(super) fn get(&self, rule: RuleId, window: Window) -> Option<Policy> {
+    pub(super) fn get(&self, rule: RuleId, window: Window) -> Option<WindowPolicy> {
         let current = self.current.load();
-        current.get(&rule).map(|schedule| schedule.at(window.start))
+        current
+            .get(&rule)
+            .map(|schedule| schedule.policy_at(window.start))
     }
 
     /// Returns whether `rule` has a schedule that passes `test`.
-    pub(super) fn matches(&self, rule: RuleId, test: impl FnOnce(&Schedule) -> bool) -> bool {
+    pub(super) fn has_schedule_matching(
+        &self,
+        rule: RuleId,
+        test: impl FnOnce(&PolicySchedule) -> bool,
+    ) -> bool {
         self.current.load().get(&rule).is_some_and(test)
     }
 
     pub(super) fn role(&self, rule: RuleId) -> Option<RowRole> {
-        self.current.load().get(&rule).map(|schedule| schedule.role)
+        self.current.load().get(&rule).map(|schedule| schedule.row_role)
     }
 
     /// Returns the policy that applied to `window` of `rule`: the highest limit and loosest mode if it changed during the
     /// window. Returns `None` for an unknown rule.
-    pub(super) fn loosest(&self, rule: RuleId, window: Window) -> Option<Policy> {
-        let (history, schedules) = (self.history.load(), self.current.load());
+    pub(super) fn loosest_policy(&self, rule: RuleId, window: Window) -> Option<WindowPolicy> {
+        let (history, schedules) = (self.schedule_history.load(), self.current.load());
         let history = history.get(&rule).into_iter().flatten();
         let current = (UnixMillis(u64::MAX), schedules.get(&rule)?);
         let all = history
@@ -74,13 +80,13 @@ impl Policies {
             let since = std::mem::replace(&mut since, *until);
             since < window.end && window.start <= *until
         });
-        let policies = overlapping.map(|(_, schedule)| schedule.at(window.start));
-        policies.reduce(Policy::loosest)
+        let policies = overlapping.map(|(_, schedule)| schedule.policy_at(window.start));
+        policies.reduce(WindowPolicy::loosest)
     }
 
     /// Returns when the rows of `window` expire: at its end or, for sliding or reported windows, at the end of the next one.
-    pub(super) fn expiry(&self, rule: RuleId, window: Window) -> UnixMillis {
-        if rule.companion_kind() == Some(CompanionKind::ServedHits) {
+    pub(super) fn window_expires_at(&self, rule: RuleId, window: Window) -> UnixMillis {
+        if rule.companion_row_kind() == Some(CompanionKind::ServedHits) {
             // Its rule may be gone. The next month or day is at most an eighth longer.
             return window.end.plus(window.end.since(window.start) * 9 / 8);
         }
@@ -88,16 +94,16 @@ impl Policies {
         let next = |period: Period| period.window_at(window.end).end;
         if rule == RuleId::RESETS {
             // Resets last as long as any rule with this window needs them, so that counts from before a reset never return.
-            let sliding = schedules.values().filter_map(Schedule::retained_period);
+            let sliding = schedules.values().filter_map(PolicySchedule::retained_period);
             let same = sliding.filter(|period| period.window_at(window.start) == window);
             return same.map(next).max().unwrap_or(window.end);
         }
-        let sliding = schedules.get(&rule).and_then(Schedule::retained_period);
+        let sliding = schedules.get(&rule).and_then(PolicySchedule::retained_period);
         sliding.map_or(window.end, next)
     }
 
     /// Returns the window before `window`, if `rule` has sliding windows.
-    pub(super) fn window_before(&self, rule: RuleId, window: Window) -> Option<Window> {
+    pub(super) fn previous_window_if_sliding(&self, rule: RuleId, window: Window) -> Option<Window> {
         let period = self.current.load().get(&rule)?.sliding_period?;
         Some(period.window_before(window))
     }

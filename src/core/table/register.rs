@@ -11,11 +11,11 @@ use weir_rules::{CompanionKind, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, W
 
 use super::counter_table::CounterTable;
 use super::storage::register_format::{
-    EPOCH_BITS, TIME_BITS, TIME_MAX, VERSION_MAX, WindowLengthClass, level_full_at,
+    LEVEL_EPOCH_START_BITS, LEVEL_VERSION_MAX, TIME_BITS, TIME_MAX, WindowLengthClass, bucket_full_at,
 };
 
 /// The bans of one rule in one window take at most the table's capacity divided by this.
-const BAN_ROWS_DIVISOR: u32 = 8;
+const BAN_CAPACITY_DIVISOR: u32 = 8;
 
 /// The replicated level of a bucket. Its order is the merge rule: the later epoch wins, and within it the emptier bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,12 +37,14 @@ pub(crate) struct Registers<'a> {
 impl Registers<'_> {
     /// Returns the end of the ban that is active at `now`.
     pub(crate) fn banned_until(self, now: UnixMillis) -> Option<UnixMillis> {
-        let windows = self.counters.ban_classes().windows(now);
-        windows.filter_map(|window| self.ban_in(window, now)).max()
+        let windows = self.counters.ban_length_classes().windows_in_use(now);
+        windows
+            .filter_map(|window| self.ban_end_in_window(window, now))
+            .max()
     }
 
     /// Returns the end of the ban in `window`, unless it has passed or was lifted.
-    pub(crate) fn ban_in(self, window: Window, now: UnixMillis) -> Option<UnixMillis> {
+    pub(crate) fn ban_end_in_window(self, window: Window, now: UnixMillis) -> Option<UnixMillis> {
         let value = self.read(CompanionKind::Ban, window);
         let until = UnixMillis(window.start.0.saturating_add(value)).min(window.end);
         (value > 0 && until > now && value > self.read(CompanionKind::Unban, window)).then_some(until)
@@ -51,8 +53,8 @@ impl Registers<'_> {
     /// Bans the key for `duration`. Returns false if there are too many bans.
     pub(crate) fn ban(self, duration: Duration, now: UnixMillis) -> bool {
         let [window, _] = WindowLengthClass::covering(duration).windows(now);
-        let row = self.row(CompanionKind::Ban, window);
-        let is_full = self.counters.group_len(&row) >= self.counters.capacity() / BAN_ROWS_DIVISOR;
+        let row = self.row_key(CompanionKind::Ban, window);
+        let is_full = self.counters.group_row_count(&row) >= self.counters.capacity() / BAN_CAPACITY_DIVISOR;
         if is_full && self.counters.find(&row).is_none() {
             return false;
         }
@@ -62,20 +64,20 @@ impl Registers<'_> {
 
     /// Lifts every active ban of the key.
     pub(crate) fn lift_bans(self, now: UnixMillis) {
-        for window in self.counters.ban_classes().windows(now) {
-            if self.ban_in(window, now).is_some() {
+        for window in self.counters.ban_length_classes().windows_in_use(now) {
+            if self.ban_end_in_window(window, now).is_some() {
                 let value = self.read(CompanionKind::Ban, window);
                 self.counters
-                    .raise_register(&self.row(CompanionKind::Unban, window), value, now);
+                    .raise_register(&self.row_key(CompanionKind::Unban, window), value, now);
             }
         }
     }
 
     /// Returns the level of a bucket: the maximum over all length classes, each of which is a lower bound.
-    pub(crate) fn level(self, now: UnixMillis) -> BucketLevel {
-        let classes = self.counters.level_classes().in_use(now);
+    pub(crate) fn bucket_level(self, now: UnixMillis) -> BucketLevel {
+        let classes = self.counters.level_length_classes().classes_in_use(now);
         classes.fold(BucketLevel::default(), |all, class| {
-            let one = self.level_in(class, now);
+            let one = self.bucket_level_in_class(class, now);
             BucketLevel {
                 epoch: all.epoch.max(one.epoch),
                 full_at: all.full_at.max(one.full_at),
@@ -83,38 +85,37 @@ impl Registers<'_> {
         })
     }
 
-    fn level_in(self, class: WindowLengthClass, now: UnixMillis) -> BucketLevel {
+    fn bucket_level_in_class(self, class: WindowLengthClass, now: UnixMillis) -> BucketLevel {
         let windows = class.windows(now).into_iter().rev();
         windows.fold(BucketLevel::default(), |earlier, window| {
             let value = self.read(CompanionKind::BucketLevel, window);
             let epoch = match value >> TIME_BITS {
                 0 if value == 0 => return earlier,
                 0 => earlier.epoch,
-                version => {
-                    (window.start.0 + ((version * class.millis()) >> EPOCH_BITS)).max(earlier.epoch + 1)
-                }
+                version => (window.start.0 + ((version * class.length_ms()) >> LEVEL_EPOCH_START_BITS))
+                    .max(earlier.epoch + 1),
             };
-            let full_at = level_full_at(window, value);
+            let full_at = bucket_full_at(window, value);
             earlier.max(BucketLevel { epoch, full_at })
         })
     }
 
     /// Begins an epoch in each class whose level is emptier than `full_at`.
-    pub(crate) fn begin_epoch(self, full_at: UnixMillis, now: UnixMillis) {
-        for class in self.counters.level_classes().in_use(now) {
-            if self.level_in(class, now).full_at > full_at.max(now) {
-                self.write_level(class, full_at, true, now);
+    pub(crate) fn begin_reset_epoch(self, full_at: UnixMillis, now: UnixMillis) {
+        for class in self.counters.level_length_classes().classes_in_use(now) {
+            if self.bucket_level_in_class(class, now).full_at > full_at.max(now) {
+                self.write_bucket_level(class, full_at, true, now);
             }
         }
     }
 
     /// Records that a bucket which fills in `fill_time` is not full before `full_at`.
-    pub(crate) fn lower_level(self, full_at: UnixMillis, fill_time: Duration, now: UnixMillis) {
+    pub(crate) fn lower_bucket_level(self, full_at: UnixMillis, fill_time: Duration, now: UnixMillis) {
         // Version 0.4.0 reads only the class of the fill time. A debt can outlast its window.
         let class = WindowLengthClass::covering(fill_time);
-        self.write_level(class, full_at, false, now);
+        self.write_bucket_level(class, full_at, false, now);
         if full_at > class.windows(now)[0].end {
-            self.write_level(
+            self.write_bucket_level(
                 WindowLengthClass::covering(full_at.since(now)),
                 full_at,
                 false,
@@ -123,27 +124,33 @@ impl Registers<'_> {
         }
     }
 
-    fn write_level(self, class: WindowLengthClass, full_at: UnixMillis, begins_epoch: bool, now: UnixMillis) {
+    fn write_bucket_level(
+        self,
+        class: WindowLengthClass,
+        full_at: UnixMillis,
+        begins_epoch: bool,
+        now: UnixMillis,
+    ) {
         let [window, _] = class.windows(now);
         let offset = full_at.0.saturating_sub(window.start.0);
         let time = (u128::from(offset) << TIME_BITS) / u128::from(window.end.0 - window.start.0);
         let time = u64::try_from(time).unwrap_or(TIME_MAX).clamp(1, TIME_MAX);
         let mut version = self.read(CompanionKind::BucketLevel, window) >> TIME_BITS;
         if begins_epoch {
-            let elapsed = ((now.0 - window.start.0) << EPOCH_BITS) / class.millis();
-            version = (version.max(elapsed) + 1).min(VERSION_MAX);
+            let elapsed = ((now.0 - window.start.0) << LEVEL_EPOCH_START_BITS) / class.length_ms();
+            version = (version.max(elapsed) + 1).min(LEVEL_VERSION_MAX);
         }
-        let row = self.row(CompanionKind::BucketLevel, window);
+        let row = self.row_key(CompanionKind::BucketLevel, window);
         if !self
             .counters
             .raise_register(&row, version << TIME_BITS | time, now)
         {
-            self.counters.record_overflow();
-            self.counters.levels_rejected.fetch_add(1, Relaxed);
+            self.counters.record_table_full_request();
+            self.counters.rejected_level_count.fetch_add(1, Relaxed);
         }
     }
 
-    fn row(self, kind: CompanionKind, window: Window) -> RowKey {
+    fn row_key(self, kind: CompanionKind, window: Window) -> RowKey {
         RowKey {
             rule: self.rule.companion(kind),
             window,
@@ -152,6 +159,7 @@ impl Registers<'_> {
     }
 
     fn read(self, kind: CompanionKind, window: Window) -> u64 {
-        self.counters.read_register(&self.row(kind, window), self.mode)
+        self.counters
+            .read_register(&self.row_key(kind, window), self.mode)
     }
 }

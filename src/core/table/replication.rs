@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use weir_rules::{RowKey, RuleId, SyncMode, UnixMillis, Window};
 
-use super::counter_table::{ATTEMPTS_MAX, CounterTable};
+use super::counter_table::{CounterTable, ROW_RACE_ATTEMPTS_MAX};
 use super::rows::{InsertError, RowSnapshot};
-use super::storage::group::{Group, GroupSource};
+use super::storage::group::{GroupCreationCause, RowGroup};
 use super::view::{RowRef, RowView, TableFull};
 use crate::lease::window::size::Lease;
 
@@ -30,7 +30,7 @@ impl CounterTable {
         let key = RowKey { rule, window, key };
         Some(RowView {
             key,
-            until: group.expiry(),
+            until: group.expires_at(),
             own: counts.own,
             peers: u64::try_from(counts.peers).unwrap_or(0),
             outstanding: u64::try_from(-counts.peers).unwrap_or(0),
@@ -41,7 +41,7 @@ impl CounterTable {
                 || self.audits_local_mode()
                 || self.is_usage_reported(group.rule),
             bounded,
-            allowance: if bounded { counts.allowance } else { 0 },
+            allowance: if bounded { counts.token_allowance } else { 0 },
         })
     }
 
@@ -58,7 +58,7 @@ impl CounterTable {
 
     /// Prefetches the memory that lookups of `keys` read first, so that their cache misses overlap.
     pub(crate) fn prefetch_rows<'a>(&self, keys: impl Iterator<Item = &'a RowKey>) {
-        let mut last: Option<(RuleId, Window, Option<Arc<Group>>)> = None;
+        let mut last: Option<(RuleId, Window, Option<Arc<RowGroup>>)> = None;
         for key in keys {
             let known = last
                 .take()
@@ -77,9 +77,9 @@ impl CounterTable {
     /// # Errors
     /// [`TableFull`] when there is no room; nothing changed.
     pub(crate) fn find_or_insert(&self, key: &RowKey, now: UnixMillis) -> Result<RowRef, TableFull> {
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..ROW_RACE_ATTEMPTS_MAX {
             let group = self
-                .group(key.rule, key.window, GroupSource::Peer, now)
+                .find_or_create_group(key.rule, key.window, GroupCreationCause::PeerRow, now)
                 .ok_or(TableFull)?;
             let fingerprint = group.fingerprint(key.key);
             match self.locate_or_insert(&group, fingerprint, now) {
@@ -128,7 +128,7 @@ impl CounterTable {
     /// Returns the explicit lease of `row`.
     pub(crate) fn lease(&self, row: RowRef) -> Option<Lease> {
         let slot = self.rows.slot_of(row)?;
-        slot.counts(slot.state()).lease()
+        slot.counts(slot.state()).packed_lease()
     }
 
     /// Replaces the lease of `row`, which must not be bounded.
@@ -141,13 +141,13 @@ impl CounterTable {
     /// Gives up the unused part of every explicit lease.
     pub(crate) fn revoke_leases(&self) {
         self.rows
-            .visit_range(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
+            .visit_slot_range(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
     }
 
     /// Removes a row whose window and grace period have ended, unless a decision holds a reservation in it. In bounded mode, no
     /// row of a window that ended by then receives tokens afterward.
     pub(crate) fn remove_row(&self, row: RowRef) {
-        self.rows.forget(row);
+        self.rows.remove_if_unreserved(row);
     }
 
     /// Retains the rows of windows that ended within `ends`, replacing any earlier range. The wall clock jumped over those
@@ -164,9 +164,12 @@ impl CounterTable {
     /// Removes a row of a future window, which was counted while the wall clock was ahead. A row that may have tokens stays,
     /// because its window would otherwise start without any. Returns whether it was removed.
     pub(crate) fn remove_future_row(&self, row: RowRef) -> bool {
-        let is_removable = self.rows.group_of(row).is_some_and(|group| !group.is_bounded());
+        let is_removable = self
+            .rows
+            .group_of(row)
+            .is_some_and(|group| !group.has_bounded_mode_rows());
         if is_removable {
-            self.rows.forget(row);
+            self.rows.remove_if_unreserved(row);
         }
         is_removable
     }
@@ -178,19 +181,19 @@ impl CounterTable {
     }
 
     /// Calls `visit` for every live row, in no particular order. Rows created concurrently may be missed.
-    pub(crate) fn for_each_live(&self, visit: impl FnMut(RowRef, RowView)) {
-        let _ = self.visit_range(0, u32::MAX, visit);
+    pub(crate) fn for_each_live_row(&self, visit: impl FnMut(RowRef, RowView)) {
+        let _ = self.visit_slot_range(0, u32::MAX, visit);
     }
 
     /// Calls `visit` for the live rows in `slots` slots starting at `from`. Returns the next slot, or `None` at the end of the
     /// table.
-    pub(crate) fn visit_range(
+    pub(crate) fn visit_slot_range(
         &self,
         from: u32,
         slots: u32,
         mut visit: impl FnMut(RowRef, RowView),
     ) -> Option<u32> {
-        self.rows.visit_range(from, slots, |row| {
+        self.rows.visit_slot_range(from, slots, |row| {
             if let Some(view) = self.view(row) {
                 visit(row, view);
             }

@@ -11,7 +11,7 @@ use weir_rules::{Period, RuleId, SyncMode, UnixMillis};
 
 /// The limit and sync mode that apply to one window of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Policy {
+pub struct WindowPolicy {
     /// The most hits per key.
     pub limit: u64,
     /// The sync mode in which nodes enforce the limit.
@@ -20,10 +20,10 @@ pub struct Policy {
 
 /// The policies of the windows of one (rule, period).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Schedule {
-    newest: Policy,
+pub(crate) struct PolicySchedule {
+    newest_policy: WindowPolicy,
     /// The time after which new windows have the `newest` policy.
-    newest_from: UnixMillis,
+    newest_policy_starts_after: UnixMillis,
     /// The policies of windows that start at or before `from`: oldest first, at most [`EARLIER_POLICIES_MAX`].
     earlier_policies: SmallVec<[EarlierPolicy; 1]>,
     /// The period, if windows slide, so that each also counts toward the next.
@@ -31,8 +31,8 @@ pub(crate) struct Schedule {
     /// The period, if usage is reported: every count is replicated, and each window is kept until the next one ends.
     pub(crate) report_period: Option<Period>,
     /// Whether individual keys can have a limit other than the policy's.
-    pub(crate) has_key_limits: bool,
-    pub(crate) role: RowRole,
+    pub(crate) has_per_key_limits: bool,
+    pub(crate) row_role: RowRole,
 }
 
 /// The meaning of the rows of a schedule.
@@ -41,20 +41,20 @@ pub(crate) enum RowRole {
     /// Admitted hits.
     AdmittedHits,
     /// Hits of which some may have been refunded, or counted beyond the limit.
-    Refundable,
+    RefundableHits,
     /// The costs that responses have reported. Requests are admitted by the row of their holds.
     SettledCosts,
     /// The holds of the rows of this ID. They are refundable.
-    Holds(RuleId),
+    HeldHitsOf(RuleId),
     /// Other companions of the rows of this ID.
-    Companion(RuleId),
+    CompanionRowOf(RuleId),
 }
 
 /// The policy of windows that start at or before `until`, and after the `until` of the preceding entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct EarlierPolicy {
-    policy: Policy,
-    until: UnixMillis,
+    policy: WindowPolicy,
+    applies_until: UnixMillis,
 }
 
 /// The most earlier policies retained. They expire with their windows, so only frequent mode changes under year-long windows
@@ -81,22 +81,22 @@ impl PolicyStart {
     }
 }
 
-impl From<Policy> for Schedule {
-    fn from(policy: Policy) -> Self {
+impl From<WindowPolicy> for PolicySchedule {
+    fn from(policy: WindowPolicy) -> Self {
         Self {
-            newest: policy,
-            newest_from: UnixMillis(0),
+            newest_policy: policy,
+            newest_policy_starts_after: UnixMillis(0),
             earlier_policies: SmallVec::new(),
             sliding_period: None,
             report_period: None,
-            has_key_limits: false,
-            role: RowRole::AdmittedHits,
+            has_per_key_limits: false,
+            row_role: RowRole::AdmittedHits,
         }
     }
 }
 
-impl Policy {
-    fn is_bounded(self) -> bool {
+impl WindowPolicy {
+    fn is_bounded_mode(self) -> bool {
         self.mode == SyncMode::Bounded
     }
 
@@ -109,7 +109,7 @@ impl Policy {
     }
 }
 
-impl Schedule {
+impl PolicySchedule {
     /// Returns the period, if its rows are kept during the next window.
     pub(crate) fn retained_period(&self) -> Option<Period> {
         self.sliding_period.or(self.report_period)
@@ -117,63 +117,70 @@ impl Schedule {
 
     /// Returns the policy of the window that starts at `start`.
     #[inline]
-    pub(crate) fn at(&self, start: UnixMillis) -> Policy {
-        if start > self.newest_from {
-            self.newest
+    pub(crate) fn policy_at(&self, start: UnixMillis) -> WindowPolicy {
+        if start > self.newest_policy_starts_after {
+            self.newest_policy
         } else {
             self.earlier_policy_at(start)
         }
     }
 
     #[cold]
-    fn earlier_policy_at(&self, start: UnixMillis) -> Policy {
+    fn earlier_policy_at(&self, start: UnixMillis) -> WindowPolicy {
         let mut policies = self.earlier_policies.iter();
-        let earlier = policies.find(|earlier| start <= earlier.until);
-        earlier.map_or(self.newest, |earlier| earlier.policy)
+        let earlier = policies.find(|earlier| start <= earlier.applies_until);
+        earlier.map_or(self.newest_policy, |earlier| earlier.policy)
     }
 
     /// Returns this schedule with `policy` for windows that start after `from`, or for all windows if bounded mode is not
     /// involved. Changes that were planned for after `from` are cancelled.
-    pub(crate) fn change(&self, policy: Policy, from: UnixMillis, period: Period) -> Self {
-        if !policy.is_bounded() && !self.newest.is_bounded() {
-            return self.change_at_once(policy);
+    pub(crate) fn with_policy_from(&self, policy: WindowPolicy, from: UnixMillis, period: Period) -> Self {
+        if !policy.is_bounded_mode() && !self.newest_policy.is_bounded_mode() {
+            return self.with_immediate_policy(policy);
         }
         let mut next = self.clone();
-        next.earlier_policies.retain(|earlier| earlier.until < from);
-        let previous = self.at(from);
+        next.earlier_policies
+            .retain(|earlier| earlier.applies_until < from);
+        let previous = self.policy_at(from);
         if previous != policy {
             next.earlier_policies.push(EarlierPolicy {
                 policy: previous,
-                until: from,
+                applies_until: from,
             });
         }
         let oldest = period.window_at(from.minus(CLOCK_SKEW_MAX)).start;
-        next.earlier_policies.retain(|earlier| earlier.until >= oldest);
+        next.earlier_policies
+            .retain(|earlier| earlier.applies_until >= oldest);
         if next.earlier_policies.len() > EARLIER_POLICIES_MAX {
             let first = next.earlier_policies.remove(0);
-            next.earlier_policies[0].policy = stricter(first.policy, next.earlier_policies[0].policy);
+            next.earlier_policies[0].policy = stricter_policy(first.policy, next.earlier_policies[0].policy);
         }
-        next.newest = policy;
+        next.newest_policy = policy;
         let last_policy = next.earlier_policies.last();
-        next.newest_from = last_policy.map_or(UnixMillis(0), |last| last.until);
+        next.newest_policy_starts_after = last_policy.map_or(UnixMillis(0), |last| last.applies_until);
         next
     }
 
-    /// Like [`Schedule::change`], but changes nothing if `policy` is already the newest policy.
-    pub(crate) fn change_if_different(&self, mut policy: Policy, start: PolicyStart, period: Period) -> Self {
-        if !start.is_agreed && policy.is_bounded() {
-            policy.limit = policy.limit.min(self.newest.limit);
+    /// Like [`PolicySchedule::with_policy_from`], but changes nothing if `policy` is already the newest policy.
+    pub(crate) fn with_policy_if_different(
+        &self,
+        mut policy: WindowPolicy,
+        start: PolicyStart,
+        period: Period,
+    ) -> Self {
+        if !start.is_agreed && policy.is_bounded_mode() {
+            policy.limit = policy.limit.min(self.newest_policy.limit);
         }
-        if self.newest == policy {
+        if self.newest_policy == policy {
             return self.clone();
         }
-        self.change(policy, start.from, period)
+        self.with_policy_from(policy, start.from, period)
     }
 
-    fn change_at_once(&self, policy: Policy) -> Self {
+    fn with_immediate_policy(&self, policy: WindowPolicy) -> Self {
         let mut next = self.clone();
-        next.newest = policy;
-        let is_unbounded = |earlier: &&mut EarlierPolicy| !earlier.policy.is_bounded();
+        next.newest_policy = policy;
+        let is_unbounded = |earlier: &&mut EarlierPolicy| !earlier.policy.is_bounded_mode();
         for earlier in next.earlier_policies.iter_mut().filter(is_unbounded) {
             earlier.policy = policy;
         }
@@ -181,22 +188,22 @@ impl Schedule {
     }
 
     /// Returns whether any window that is current at `now`, or in the future, is in bounded mode.
-    pub(crate) fn is_bounded(&self, now: UnixMillis, period: Period) -> bool {
+    pub(crate) fn has_bounded_mode_window(&self, now: UnixMillis, period: Period) -> bool {
         let mut after = None;
         let any_earlier = self.earlier_policies.iter().any(|earlier| {
-            let last = period.window_at(earlier.until);
+            let last = period.window_at(earlier.applies_until);
             let has_window = after.is_none_or(|after| last.start > after);
-            after = Some(earlier.until);
-            earlier.policy.is_bounded() && has_window && last.end > now
+            after = Some(earlier.applies_until);
+            earlier.policy.is_bounded_mode() && has_window && last.end > now
         });
-        self.newest.is_bounded() || any_earlier
+        self.newest_policy.is_bounded_mode() || any_earlier
     }
 }
 
 /// Merges two policies into one for the windows of both: a bounded window stays bounded, and its limit is not raised.
-fn stricter(a: Policy, b: Policy) -> Policy {
-    match (a.is_bounded(), b.is_bounded()) {
-        (true, true) => Policy {
+fn stricter_policy(a: WindowPolicy, b: WindowPolicy) -> WindowPolicy {
+    match (a.is_bounded_mode(), b.is_bounded_mode()) {
+        (true, true) => WindowPolicy {
             limit: a.limit.min(b.limit),
             ..a
         },
@@ -211,59 +218,98 @@ mod tests {
 
     use super::*;
 
-    const fn policy(limit: u64, mode: SyncMode) -> Policy {
-        Policy { limit, mode }
+    const fn policy(limit: u64, mode: SyncMode) -> WindowPolicy {
+        WindowPolicy { limit, mode }
     }
 
-    const LOCAL: Policy = policy(5, SyncMode::Local);
-    const GOSSIP: Policy = policy(5, SyncMode::Gossip);
-    const BOUNDED: Policy = policy(5, SyncMode::Bounded);
+    const LOCAL_POLICY: WindowPolicy = policy(5, SyncMode::Local);
+    const GOSSIP_POLICY: WindowPolicy = policy(5, SyncMode::Gossip);
+    const BOUNDED_POLICY: WindowPolicy = policy(5, SyncMode::Bounded);
 
-    fn at(schedule: &Schedule, seconds: u64) -> Policy {
-        schedule.at(UnixMillis(seconds * 1000))
+    fn policy_at_second(schedule: &PolicySchedule, seconds: u64) -> WindowPolicy {
+        schedule.policy_at(UnixMillis(seconds * 1000))
     }
 
-    fn change(schedule: &Schedule, policy: Policy, seconds: u64) -> Schedule {
-        schedule.change(policy, UnixMillis(seconds * 1000), Period::Day)
+    fn change_policy_at_second(
+        schedule: &PolicySchedule,
+        policy: WindowPolicy,
+        seconds: u64,
+    ) -> PolicySchedule {
+        schedule.with_policy_from(policy, UnixMillis(seconds * 1000), Period::Day)
     }
 
     #[test]
     fn without_bounded_a_change_holds_at_once_and_with_it_between_two_windows() {
-        let gossip = Schedule::from(GOSSIP);
-        let local = change(&gossip, LOCAL, 100);
-        assert_eq!((at(&local, 0), at(&local, 200)), (LOCAL, LOCAL));
-        let bounded = change(&local, BOUNDED, 100);
-        assert_eq!((at(&bounded, 0), at(&bounded, 100)), (LOCAL, LOCAL));
-        assert_eq!(bounded.at(UnixMillis(100_001)), BOUNDED);
-        let raised = change(&bounded, Policy { limit: 9, ..BOUNDED }, 200);
-        assert_eq!((at(&raised, 200), at(&raised, 201).limit), (BOUNDED, 9));
-        let back = change(&change(&raised, GOSSIP, 300), LOCAL, 0);
-        let expected = [LOCAL, LOCAL, BOUNDED, Policy { limit: 9, ..BOUNDED }, LOCAL];
+        let gossip = PolicySchedule::from(GOSSIP_POLICY);
+        let local = change_policy_at_second(&gossip, LOCAL_POLICY, 100);
         assert_eq!(
-            [0, 100, 101, 201, 301].map(|seconds| at(&back, seconds)),
+            (policy_at_second(&local, 0), policy_at_second(&local, 200)),
+            (LOCAL_POLICY, LOCAL_POLICY)
+        );
+        let bounded = change_policy_at_second(&local, BOUNDED_POLICY, 100);
+        assert_eq!(
+            (policy_at_second(&bounded, 0), policy_at_second(&bounded, 100)),
+            (LOCAL_POLICY, LOCAL_POLICY)
+        );
+        assert_eq!(bounded.policy_at(UnixMillis(100_001)), BOUNDED_POLICY);
+        let raised = change_policy_at_second(
+            &bounded,
+            WindowPolicy {
+                limit: 9,
+                ..BOUNDED_POLICY
+            },
+            200,
+        );
+        assert_eq!(
+            (
+                policy_at_second(&raised, 200),
+                policy_at_second(&raised, 201).limit
+            ),
+            (BOUNDED_POLICY, 9)
+        );
+        let back = change_policy_at_second(
+            &change_policy_at_second(&raised, GOSSIP_POLICY, 300),
+            LOCAL_POLICY,
+            0,
+        );
+        let expected = [
+            LOCAL_POLICY,
+            LOCAL_POLICY,
+            BOUNDED_POLICY,
+            WindowPolicy {
+                limit: 9,
+                ..BOUNDED_POLICY
+            },
+            LOCAL_POLICY,
+        ];
+        assert_eq!(
+            [0, 100, 101, 201, 301].map(|seconds| policy_at_second(&back, seconds)),
             expected
         );
     }
 
     #[test]
     fn a_change_that_is_called_off_before_it_holds_leaves_nothing() {
-        let planned = change(&Schedule::from(GOSSIP), BOUNDED, 100);
-        assert_eq!(change(&planned, GOSSIP, 98), Schedule::from(GOSSIP));
+        let planned = change_policy_at_second(&PolicySchedule::from(GOSSIP_POLICY), BOUNDED_POLICY, 100);
+        assert_eq!(
+            change_policy_at_second(&planned, GOSSIP_POLICY, 98),
+            PolicySchedule::from(GOSSIP_POLICY)
+        );
         // Heard of again, it holds when it was to hold.
-        assert_eq!(change(&planned, BOUNDED, 105), planned);
+        assert_eq!(change_policy_at_second(&planned, BOUNDED_POLICY, 105), planned);
     }
 
     #[test]
     fn a_schedule_is_bounded_while_an_open_or_coming_window_is() {
-        let is_bounded = |schedule: &Schedule, seconds: u64, period| {
-            schedule.is_bounded(UnixMillis(seconds * 1000), period)
+        let is_bounded = |schedule: &PolicySchedule, seconds: u64, period| {
+            schedule.has_bounded_mode_window(UnixMillis(seconds * 1000), period)
         };
-        let planned = change(&Schedule::from(GOSSIP), BOUNDED, 100);
+        let planned = change_policy_at_second(&PolicySchedule::from(GOSSIP_POLICY), BOUNDED_POLICY, 100);
         assert!(is_bounded(&planned, 10, Period::Second));
-        let over = change(&planned, GOSSIP, 200);
+        let over = change_policy_at_second(&planned, GOSSIP_POLICY, 200);
         assert!(is_bounded(&over, 200, Period::Second) && !is_bounded(&over, 201, Period::Second));
         assert!(is_bounded(&over, 239, Period::Minute) && !is_bounded(&over, 240, Period::Minute));
-        assert!(!is_bounded(&Schedule::from(LOCAL), 0, Period::Day));
+        assert!(!is_bounded(&PolicySchedule::from(LOCAL_POLICY), 0, Period::Day));
     }
 
     proptest! {
@@ -274,19 +320,19 @@ mod tests {
             changes in proptest::collection::vec((0usize..3, 1u64..9, 0u64..40_000), 1..60),
         ) {
             let day = 86_400_000;
-            let mut schedule = Schedule::from(GOSSIP);
+            let mut schedule = PolicySchedule::from(GOSSIP_POLICY);
             let mut now = 40 * day;
             for (mode, limit, later) in changes {
                 let mode = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded][mode];
                 // Windows that started up to now, and are not over.
                 let starts: Vec<u64> = (0..100).map(|n| now - n * day / 100).collect();
-                let before: Vec<_> = starts.iter().map(|start| schedule.at(UnixMillis(*start))).collect();
+                let before: Vec<_> = starts.iter().map(|start| schedule.policy_at(UnixMillis(*start))).collect();
                 now += later;
-                schedule = schedule.change(policy(limit, mode), UnixMillis(now), Period::Day);
+                schedule = schedule.with_policy_from(policy(limit, mode), UnixMillis(now), Period::Day);
                 for (start, before) in starts.into_iter().zip(before) {
-                    let after = schedule.at(UnixMillis(start));
-                    prop_assert!(before.is_bounded() || !after.is_bounded() || schedule.earlier_policies.len() == EARLIER_POLICIES_MAX);
-                    prop_assert!(!before.is_bounded() || after.is_bounded() && after.limit <= before.limit);
+                    let after = schedule.policy_at(UnixMillis(start));
+                    prop_assert!(before.is_bounded_mode() || !after.is_bounded_mode() || schedule.earlier_policies.len() == EARLIER_POLICIES_MAX);
+                    prop_assert!(!before.is_bounded_mode() || after.is_bounded_mode() && after.limit <= before.limit);
                 }
             }
             prop_assert!(schedule.earlier_policies.len() <= EARLIER_POLICIES_MAX);

@@ -8,8 +8,8 @@
 use weir_rules::{KeyHash, RowKey, SyncMode, UnixMillis, Window};
 
 use super::counter_table::CounterTable;
-use super::storage::group::Group;
-use super::storage::slot::LAST_HIT_MAX;
+use super::storage::group::RowGroup;
+use super::storage::slot::LAST_HIT_OFFSET_MAX;
 use super::view::{RowRef, RowView};
 
 /// The hits that one window counted for a key.
@@ -17,7 +17,7 @@ use super::view::{RowRef, RowView};
 pub(crate) struct WindowUsage {
     pub(crate) hits: u64,
     /// Milliseconds from the start of the window to the last hit; zero if unknown.
-    pub(crate) last_hit_ms: u64,
+    pub(crate) last_hit_offset_ms: u64,
 }
 
 /// A request under a sliding limit.
@@ -32,28 +32,28 @@ pub(crate) struct SlidingRequest {
 /// Requests are discrete, so the weighted count can be up to one request too high, which would deny a client below the
 /// rate. Always subtracting that request would let a limit of 1 admit two around a window boundary. The time of the last
 /// hit decides.
-pub(crate) fn carryover(
+pub(crate) fn carryover_hits(
     previous: WindowUsage,
     request: SlidingRequest,
     window: Window,
     now: UnixMillis,
 ) -> u64 {
-    let length = length(window);
+    let length = window_length_ms(window);
     let left = window.end.0.saturating_sub(now.0).min(length);
     let weighted = mul_div_ceil(previous.hits, left, length);
     // The most hits within the last period that a client at the permitted rate can have made.
-    let overlap = (previous.last_hit_ms.min(length) + left).saturating_sub(length);
+    let overlap = (previous.last_hit_offset_ms.min(length) + left).saturating_sub(length);
     let at_rate = mul_div_ceil(request.limit, overlap, length);
     at_rate.clamp(
-        weighted.saturating_sub(carryover_discount(previous, request, length)),
+        weighted.saturating_sub(carryover_discount_max(previous, request, length)),
         weighted,
     )
 }
 
 /// Returns the most that the weighted count may be lowered: nothing if the `previous` hits came faster than the rate.
-fn carryover_discount(previous: WindowUsage, request: SlidingRequest, length: u64) -> u64 {
+fn carryover_discount_max(previous: WindowUsage, request: SlidingRequest, length: u64) -> u64 {
     // The time of the last hit is stored rounded down.
-    let last_hit = previous.last_hit_ms + length / LAST_HIT_MAX;
+    let last_hit = previous.last_hit_offset_ms + length / LAST_HIT_OFFSET_MAX;
     let is_at_rate =
         previous.hits <= mul_div_ceil(request.limit, last_hit, length).saturating_add(request.cost);
     if is_at_rate { request.cost } else { 0 }
@@ -72,29 +72,35 @@ fn mul_div_ceil(hits: u64, part: u64, whole: u64) -> u64 {
 
 /// The usage of a window and of the one before it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct UsagePair {
+pub(crate) struct AdjacentWindowUsage {
     pub(crate) previous: WindowUsage,
     pub(crate) current: WindowUsage,
 }
 
 /// Returns the earliest time at which `hits` more fit under `limit`, if nothing else is counted until then. `next` is the
 /// window after `window`.
-pub(crate) fn fits_at(limit: u64, hits: u64, usage: UsagePair, window: Window, next: Window) -> UnixMillis {
+pub(crate) fn fits_at(
+    limit: u64,
+    hits: u64,
+    usage: AdjacentWindowUsage,
+    window: Window,
+    next: Window,
+) -> UnixMillis {
     let request = SlidingRequest { limit, cost: hits };
     match limit.checked_sub(usage.current.hits.saturating_add(hits)) {
-        Some(room) => carryover_fits_at(usage.previous, request, room, window),
-        None => carryover_fits_at(usage.current, request, limit.saturating_sub(hits), next),
+        Some(room) => carryover_decayed_at(usage.previous, request, room, window),
+        None => carryover_decayed_at(usage.current, request, limit.saturating_sub(hits), next),
     }
 }
 
-/// Returns the earliest time in `window` at which [`carryover`] is at most `room`.
-fn carryover_fits_at(
+/// Returns the earliest time in `window` at which [`carryover_hits`] is at most `room`.
+fn carryover_decayed_at(
     previous: WindowUsage,
     request: SlidingRequest,
     room: u64,
     window: Window,
 ) -> UnixMillis {
-    let length = length(window);
+    let length = window_length_ms(window);
     let span = |hits: u64, of: u64| {
         let span = u128::from(hits) * u128::from(length) / u128::from(of.max(1));
         u64::try_from(span).unwrap_or(u64::MAX).min(length)
@@ -106,29 +112,29 @@ fn carryover_fits_at(
             length - span(hits, previous.hits)
         }
     };
-    let last_hit_ms = previous.last_hit_ms.min(length);
+    let last_hit_ms = previous.last_hit_offset_ms.min(length);
     let at_rate = last_hit_ms.saturating_sub(span(room, request.limit));
     UnixMillis(
         window.start.0
             + time_to_decay(room)
-                .min(time_to_decay(room + carryover_discount(previous, request, length)).max(at_rate)),
+                .min(time_to_decay(room + carryover_discount_max(previous, request, length)).max(at_rate)),
     )
 }
 
-fn length(window: Window) -> u64 {
+fn window_length_ms(window: Window) -> u64 {
     window.end.0.saturating_sub(window.start.0).max(1)
 }
 
 /// The resolution, in milliseconds, in which a slot stores the time of the last hit in `window`.
-fn last_hit_unit(window: Window) -> u64 {
+fn last_hit_resolution_ms(window: Window) -> u64 {
     let length = window.end.0.saturating_sub(window.start.0);
-    length.div_ceil(LAST_HIT_MAX).max(1)
+    length.div_ceil(LAST_HIT_OFFSET_MAX).max(1)
 }
 
 impl CounterTable {
     /// Returns the known usage of `key` in `group`. A key whose row was evicted has the count that a new row would inherit, so
     /// it may be denied a little early, but never late.
-    pub(crate) fn usage(&self, group: &Group, key: KeyHash, mode: SyncMode) -> WindowUsage {
+    pub(crate) fn window_usage(&self, group: &RowGroup, key: KeyHash, mode: SyncMode) -> WindowUsage {
         let (row, counts) = self.peek(group, group.fingerprint(key));
         let (rule, window) = (group.rule, group.window);
         let hits = if mode == SyncMode::Local {
@@ -138,13 +144,13 @@ impl CounterTable {
         };
         WindowUsage {
             hits: hits.saturating_sub(self.refunded_hits(&RowKey { rule, window, key })),
-            last_hit_ms: row.map_or(0, |row| self.last_hit(row, group.window)),
+            last_hit_offset_ms: row.map_or(0, |row| self.last_hit_offset_ms(row, group.window)),
         }
     }
 
     /// Returns the row of the same key in the previous window, if it exists and the rule has sliding windows.
-    pub(crate) fn find_previous(&self, key: &RowKey) -> Option<RowRef> {
-        let window = self.policies.window_before(key.rule, key.window)?;
+    pub(crate) fn find_previous_window_row(&self, key: &RowKey) -> Option<RowRef> {
+        let window = self.policies.previous_window_if_sliding(key.rule, key.window)?;
         self.find(&RowKey { window, ..*key })
     }
 
@@ -155,17 +161,17 @@ impl CounterTable {
         if !view.slides() {
             return total;
         }
-        total.saturating_add(self.carryover(&view.key, now))
+        total.saturating_add(self.carryover_hits(&view.key, now))
     }
 
     /// Returns the hits of the previous sliding window that still count at `now` in the window of `key`.
-    pub(crate) fn carryover(&self, key: &RowKey, now: UnixMillis) -> u64 {
-        self.carryover_for(key, 1, now)
+    pub(crate) fn carryover_hits(&self, key: &RowKey, now: UnixMillis) -> u64 {
+        self.carryover_hits_for_cost(key, 1, now)
     }
 
-    /// Like [`CounterTable::carryover`], for a request of the given `cost`.
-    pub(crate) fn carryover_for(&self, key: &RowKey, cost: u64, now: UnixMillis) -> u64 {
-        let Some(window) = self.policies.window_before(key.rule, key.window) else {
+    /// Like [`CounterTable::carryover_hits`], for a request of the given `cost`.
+    pub(crate) fn carryover_hits_for_cost(&self, key: &RowKey, cost: u64, now: UnixMillis) -> u64 {
+        let Some(window) = self.policies.previous_window_if_sliding(key.rule, key.window) else {
             return 0;
         };
         let stated = self.per_request_limit(key);
@@ -173,26 +179,28 @@ impl CounterTable {
         let policy = self.policies.get(key.rule, window);
         let mode = policy.map_or(SyncMode::default(), |policy| policy.mode);
         let group = self.find_group(key.rule, window);
-        let client = self.current_key(key.rule, window, key.key);
-        let previous = group.map_or_else(WindowUsage::default, |group| self.usage(&group, client, mode));
+        let client = self.key_after_resets(key.rule, window, key.key);
+        let previous = group.map_or_else(WindowUsage::default, |group| {
+            self.window_usage(&group, client, mode)
+        });
         let usual = || Some(self.policies.get(key.rule, key.window)?.limit);
         let limit = stated.or_else(usual).unwrap_or(0);
-        carryover(previous, SlidingRequest { limit, cost }, key.window, now)
+        carryover_hits(previous, SlidingRequest { limit, cost }, key.window, now)
     }
 
     /// Records that the row in `slot`, of the sliding `window`, counted a hit at `now`.
-    pub(crate) fn record_hit(&self, slot: u32, window: Window, now: UnixMillis) {
+    pub(crate) fn record_last_hit_time(&self, slot: u32, window: Window, now: UnixMillis) {
         let elapsed = now.min(window.end).0.saturating_sub(window.start.0);
         self.rows
             .slot(slot)
-            .raise_last_hit(elapsed / last_hit_unit(window));
+            .raise_last_hit_offset(elapsed / last_hit_resolution_ms(window));
     }
 
     /// Returns the milliseconds from the start of `window` to the last known hit of `row`, rounded down.
-    pub(crate) fn last_hit(&self, row: RowRef, window: Window) -> u64 {
+    pub(crate) fn last_hit_offset_ms(&self, row: RowRef, window: Window) -> u64 {
         self.rows
             .slot_of(row)
-            .map_or(0, |slot| slot.last_hit() * last_hit_unit(window))
+            .map_or(0, |slot| slot.last_hit_offset() * last_hit_resolution_ms(window))
     }
 }
 
@@ -204,7 +212,7 @@ mod tests {
 
     const WINDOW_MS: u64 = 1_000;
 
-    fn window(number: u64) -> Window {
+    fn nth_window(number: u64) -> Window {
         Window {
             start: UnixMillis(number * WINDOW_MS),
             end: UnixMillis((number + 1) * WINDOW_MS),
@@ -214,7 +222,7 @@ mod tests {
     fn usage(hits: u64, last_hit: u64) -> WindowUsage {
         WindowUsage {
             hits,
-            last_hit_ms: last_hit,
+            last_hit_offset_ms: last_hit,
         }
     }
 
@@ -226,10 +234,10 @@ mod tests {
         } else {
             counts[at - 1]
         };
-        let carryover = carryover(
+        let carryover = carryover_hits(
             previous,
             SlidingRequest { limit, cost: hits },
-            window(now / WINDOW_MS),
+            nth_window(now / WINDOW_MS),
             UnixMillis(now),
         );
         let fits = counts[at].hits + carryover + hits <= limit;
@@ -242,10 +250,10 @@ mod tests {
     #[test]
     fn the_window_before_counts_by_its_part_within_a_period() {
         let at = |now| {
-            carryover(
+            carryover_hits(
                 usage(10, WINDOW_MS),
                 SlidingRequest { limit: 10, cost: 1 },
-                window(1),
+                nth_window(1),
                 UnixMillis(now),
             )
         };
@@ -260,7 +268,7 @@ mod tests {
         };
         let most = 1_000_000_000_000;
         assert_eq!(
-            carryover(
+            carryover_hits(
                 usage(most, year.end.0),
                 SlidingRequest { limit: most, cost: 1 },
                 year,
@@ -336,7 +344,7 @@ mod tests {
                 admit(&mut counts, limit, hits, at)
             };
             prop_assume!(!fits(now));
-            let at = fits_at(limit, hits, UsagePair { previous, current }, window(1), window(2)).0;
+            let at = fits_at(limit, hits, AdjacentWindowUsage { previous, current }, nth_window(1), nth_window(2)).0;
             prop_assert!(at > now && fits(at) && !fits(at - 1), "{at}");
         }
     }

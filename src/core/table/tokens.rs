@@ -16,7 +16,7 @@ use crate::bounded::share_source::{NoShares, Shares};
 
 /// A row that has too few tokens for a request, although the limit is not known to be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shortfall {
+pub struct TokenShortfall {
     /// The row that lacks tokens.
     pub row: RowRef,
     /// The request's full cost in this row, including the part that local tokens could cover.
@@ -25,47 +25,47 @@ pub struct Shortfall {
 
 /// The most shortfalls queued for replication. A request queues one or two rows and then waits some milliseconds, so this
 /// covers more than a thousand waiting requests.
-const SHORTFALLS_MAX: usize = 4096;
+const QUEUED_TOKEN_SHORTFALLS_MAX: usize = 4096;
 /// The most rows listed as created before their share was known. They belong to requests that arrive while the roster is being
 /// decided, which usually takes a millisecond.
-const UNDECIDED_ROWS_MAX: usize = 4096;
+const ROWS_AWAITING_SHARE_MAX: usize = 4096;
 
 /// The tokens that a new row starts with.
 #[derive(Clone, Copy)]
 pub(super) struct InitialShare {
     pub(super) hits: u64,
     /// Whether the share is final, so that further tokens can only come from peers' grants.
-    pub(super) is_decided: bool,
+    pub(super) is_final: bool,
 }
 
 impl InitialShare {
     /// The share of a row whose window is over.
     pub(super) const EMPTY: Self = Self {
         hits: 0,
-        is_decided: true,
+        is_final: true,
     };
 }
 
 /// The state shared by all rows in bounded mode.
 pub(super) struct TokenState {
-    shares: ArcSwap<Box<dyn Shares>>,
+    share_source: ArcSwap<Box<dyn Shares>>,
     /// A counter that is incremented whenever shares may have increased.
     share_version: AtomicU64,
-    shortfalls: ArrayQueue<Shortfall>,
+    token_shortfalls: ArrayQueue<TokenShortfall>,
     /// The rows that were created before this replica had a share of their window.
-    undecided_rows: ArrayQueue<RowRef>,
-    /// For windows that start after this time, `undecided_rows` lists every row that was created without a share.
-    list_complete_after: AtomicU64,
+    rows_awaiting_share: ArrayQueue<RowRef>,
+    /// For windows that start after this time, `rows_awaiting_share` lists every row that was created without a share.
+    awaiting_list_complete_after: AtomicU64,
 }
 
 impl Default for TokenState {
     fn default() -> Self {
         Self {
-            shares: ArcSwap::from_pointee(Box::new(NoShares)),
+            share_source: ArcSwap::from_pointee(Box::new(NoShares)),
             share_version: AtomicU64::new(0),
-            shortfalls: ArrayQueue::new(SHORTFALLS_MAX),
-            undecided_rows: ArrayQueue::new(UNDECIDED_ROWS_MAX),
-            list_complete_after: AtomicU64::new(0),
+            token_shortfalls: ArrayQueue::new(QUEUED_TOKEN_SHORTFALLS_MAX),
+            rows_awaiting_share: ArrayQueue::new(ROWS_AWAITING_SHARE_MAX),
+            awaiting_list_complete_after: AtomicU64::new(0),
         }
     }
 }
@@ -73,11 +73,14 @@ impl Default for TokenState {
 impl TokenState {
     /// Returns the currently known share for a new row of `key`.
     pub(super) fn initial_share(&self, limit: u64, key: KeyHash, window: Window) -> InitialShare {
-        let shares = self.shares.load();
+        let shares = self.share_source.load();
         // In this order, a share that is decided between the two calls only causes an unnecessary list entry.
         let is_decided = shares.is_decided(window.start);
         let hits = shares.share(limit, key, window);
-        InitialShare { hits, is_decided }
+        InitialShare {
+            hits,
+            is_final: is_decided,
+        }
     }
 
     /// Signals that shares may have increased, so that threads that are creating a row read its share again.
@@ -91,25 +94,25 @@ impl TokenState {
     }
 
     /// Records that `row`, of a window that starts at `start`, was created before its share was known.
-    pub(super) fn record_undecided_row(&self, row: RowRef, start: UnixMillis) {
-        if self.undecided_rows.push(row).is_err() {
-            self.record_unlisted_row(start);
+    pub(super) fn record_row_awaiting_share(&self, row: RowRef, start: UnixMillis) {
+        if self.rows_awaiting_share.push(row).is_err() {
+            self.mark_awaiting_list_incomplete(start);
         }
     }
 
-    /// Records that a row without a share is missing from `undecided_rows`. `start` is the start of its window.
-    fn record_unlisted_row(&self, start: UnixMillis) {
-        self.list_complete_after.fetch_max(start.0, SeqCst);
+    /// Records that a row without a share is missing from `rows_awaiting_share`. `start` is the start of its window.
+    fn mark_awaiting_list_incomplete(&self, start: UnixMillis) {
+        self.awaiting_list_complete_after.fetch_max(start.0, SeqCst);
     }
 
-    /// Drains the current contents of `undecided_rows`. Rows that are added meanwhile stay queued.
-    fn take_undecided_rows(&self) -> impl Iterator<Item = RowRef> + '_ {
-        (0..self.undecided_rows.len()).map_while(|_| self.undecided_rows.pop())
+    /// Drains the current contents of `rows_awaiting_share`. Rows that are added meanwhile stay queued.
+    fn take_rows_awaiting_share(&self) -> impl Iterator<Item = RowRef> + '_ {
+        (0..self.rows_awaiting_share.len()).map_while(|_| self.rows_awaiting_share.pop())
     }
 
-    /// Returns whether `undecided_rows` included every row without a share, for windows that start at `start`.
-    fn is_list_complete(&self, start: UnixMillis) -> bool {
-        start.0 > self.list_complete_after.load(SeqCst)
+    /// Returns whether `rows_awaiting_share` included every row without a share, for windows that start at `start`.
+    fn is_awaiting_list_complete(&self, start: UnixMillis) -> bool {
+        start.0 > self.awaiting_list_complete_after.load(SeqCst)
     }
 }
 
@@ -117,12 +120,12 @@ impl CounterTable {
     /// Sets the source of shares for new rows, which get none before the first call. [`CounterTable::apply_shares`] updates
     /// existing rows.
     pub(crate) fn set_shares(&self, shares: Box<dyn Shares>) {
-        self.tokens.shares.store(shares.into());
+        self.tokens.share_source.store(shares.into());
     }
 
     /// Returns whether this replica's share of windows that start at `start` has been decided.
     pub(crate) fn has_share(&self, start: UnixMillis) -> bool {
-        self.tokens.shares.load().is_decided(start)
+        self.tokens.share_source.load().is_decided(start)
     }
 
     /// Applies `allowance` to the rows created before this replica had a share of the windows that start at `start`, and wakes
@@ -133,37 +136,37 @@ impl CounterTable {
         self.tokens.bump_share_version();
         let mut raise = |row: RowRef, view: &RowView| {
             if view.bounded && view.key.window.start == start {
-                self.raise_and_wake(row, view.allowance, allowance(row, view));
+                self.raise_allowance_and_wake(row, view.allowance, allowance(row, view));
             }
         };
-        for row in self.tokens.take_undecided_rows() {
+        for row in self.tokens.take_rows_awaiting_share() {
             let Some(view) = self.view(row) else { continue };
             raise(row, &view);
             // An earlier window that is still undecided may stay so until it ends. Its rows leave the list to make room, and a
             // full scan finds them if it is decided.
             if view.key.window.start > start {
-                self.tokens.record_undecided_row(row, view.key.window.start);
+                self.tokens.record_row_awaiting_share(row, view.key.window.start);
             } else if view.key.window.start < start {
-                self.tokens.record_unlisted_row(view.key.window.start);
+                self.tokens.mark_awaiting_list_incomplete(view.key.window.start);
             }
         }
-        if !self.tokens.is_list_complete(start) {
-            self.for_each_live(|row, view| raise(row, &view));
+        if !self.tokens.is_awaiting_list_complete(start) {
+            self.for_each_live_row(|row, view| raise(row, &view));
         }
     }
 
     /// Raises every bounded row to the value of `allowance`, and wakes its waiting requests.
     pub(crate) fn apply_all_shares(&self, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
         self.tokens.bump_share_version();
-        self.for_each_live(|row, view| {
+        self.for_each_live_row(|row, view| {
             if view.bounded {
-                self.raise_and_wake(row, view.allowance, allowance(row, &view));
+                self.raise_allowance_and_wake(row, view.allowance, allowance(row, &view));
             }
         });
     }
 
     /// Raises the allowance of `row` from `before` to `to`, and wakes the requests that wait for the added tokens.
-    pub(crate) fn raise_and_wake(&self, row: RowRef, before: u64, to: u64) {
+    pub(crate) fn raise_allowance_and_wake(&self, row: RowRef, before: u64, to: u64) {
         let gained = to.saturating_sub(before);
         if gained > 0 {
             self.raise_allowance(row, to);
@@ -174,12 +177,12 @@ impl CounterTable {
     /// Raises the allowance of `row` (its share plus all grants received) to `to`. Never lowers it, and does nothing if the
     /// window is over.
     pub(crate) fn raise_allowance(&self, row: RowRef, to: u64) {
-        self.rows.raise_allowance(row, to);
+        self.rows.raise_token_allowance(row, to);
     }
 
     /// Takes up to `amount` remaining tokens of `row` for a grant, and returns their number; `None` if the row is gone. They
     /// are consumed immediately and the row is marked as changed, so the limit holds even if the grant is delayed or lost.
-    pub(crate) fn take_tokens(&self, row: RowRef, amount: u64) -> Option<u64> {
+    pub(crate) fn take_tokens_for_grant(&self, row: RowRef, amount: u64) -> Option<u64> {
         let given = self.rows.slot_of(row)?.take_tokens(row.epoch, amount)?;
         if given > 0 {
             self.mark_changed(row.slot);
@@ -190,7 +193,7 @@ impl CounterTable {
     /// Consumes `hits` tokens of `row`, even beyond its allowance, for hits that others spent before it had tokens.
     pub(crate) fn consume_tokens(&self, row: RowRef, hits: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
-            slot.consume(row.epoch, hits);
+            slot.add_to_local_count(row.epoch, hits);
             self.mark_changed(row.slot);
         }
     }
@@ -211,14 +214,14 @@ impl CounterTable {
     }
 
     /// Queues `shortfall` for replication to request tokens. Returns false if the queue is full.
-    pub(crate) fn push_shortfall(&self, shortfall: Shortfall) -> bool {
-        self.tokens.shortfalls.push(shortfall).is_ok()
+    pub(crate) fn push_token_shortfall(&self, shortfall: TokenShortfall) -> bool {
+        self.tokens.token_shortfalls.push(shortfall).is_ok()
     }
 
-    /// Takes the next queued [`Shortfall`] of a live row. The same row may be queued several times.
-    pub(crate) fn pop_shortfall(&self) -> Option<Shortfall> {
+    /// Takes the next queued [`TokenShortfall`] of a live row. The same row may be queued several times.
+    pub(crate) fn pop_token_shortfall(&self) -> Option<TokenShortfall> {
         // Entries of removed rows are dropped, so they cannot block the queue.
-        let mut queued = std::iter::from_fn(|| self.tokens.shortfalls.pop());
+        let mut queued = std::iter::from_fn(|| self.tokens.token_shortfalls.pop());
         queued.find(|shortfall| self.rows.slot_of(shortfall.row).is_some())
     }
 }

@@ -8,7 +8,7 @@ use http::header::HOST;
 use http::request::Parts;
 use ipnet::IpNet;
 use weir_config::ClientIpHeader;
-use weir_core::{CountBy, MissingPolicy, Selector};
+use weir_core::{CountBy, MissingKeyPolicy, Selector};
 
 use super::RateLimitLayer;
 use super::charges::{ChargeExtractor, Extractor, KeySource, LayerRule};
@@ -19,9 +19,9 @@ use crate::{Error, RateLimiter};
 #[must_use]
 pub struct LayerBuilder {
     node: Arc<Node>,
-    rules: Vec<String>,
+    rule_names: Vec<String>,
     /// Each key function, with its rule name and an optional override of the rule's `missing` setting.
-    key_extractors: Vec<(String, Extractor<Option<String>>, Option<MissingPolicy>)>,
+    key_extractors: Vec<(String, Extractor<Option<String>>, Option<MissingKeyPolicy>)>,
     trusted_proxies: Vec<String>,
     allowlist: Vec<String>,
     extractor: ChargeExtractor,
@@ -39,7 +39,7 @@ impl RateLimiter {
         }
         LayerBuilder {
             node: Arc::clone(&self.node),
-            rules: names,
+            rule_names: names,
             key_extractors: Vec::new(),
             trusted_proxies: Vec::new(),
             allowlist: Vec::new(),
@@ -53,7 +53,7 @@ impl LayerBuilder {
     ///
     /// It is required for an allowlist, and for a rule that counts by `ip` or falls back to it when its key is missing.
     pub fn client_ip(mut self, address: impl Fn(&Parts) -> Option<IpAddr> + Send + Sync + 'static) -> Self {
-        self.extractor.peer_ip = Some(Box::new(address));
+        self.extractor.peer_ip_extractor = Some(Box::new(address));
         self
     }
 
@@ -78,7 +78,7 @@ impl LayerBuilder {
 
     /// Sets the function that selects further requests that are neither counted nor denied, for example by method or path.
     pub fn skip_if(mut self, is_skipped: impl Fn(&Parts) -> bool + Send + Sync + 'static) -> Self {
-        self.extractor.is_skipped = Some(Box::new(is_skipped));
+        self.extractor.skip_predicate = Some(Box::new(is_skipped));
         self
     }
 
@@ -98,7 +98,7 @@ impl LayerBuilder {
         key: impl Fn(&Parts) -> Option<String> + Send + Sync + 'static,
     ) -> Self {
         self.key_extractors
-            .push((rule.to_owned(), Box::new(key), Some(MissingPolicy::Deny)));
+            .push((rule.to_owned(), Box::new(key), Some(MissingKeyPolicy::Deny)));
         self
     }
 
@@ -106,14 +106,14 @@ impl LayerBuilder {
     ///
     /// A rule without that tier applies its own limits. The first name that no rule has is logged.
     pub fn tier(mut self, tier: impl Fn(&Parts) -> Option<String> + Send + Sync + 'static) -> Self {
-        self.extractor.tier = Some(Box::new(tier));
+        self.extractor.tier_extractor = Some(Box::new(tier));
         self
     }
 
     /// Sets the function that returns the cost of a request under all rules, instead of their `hits`. The result is clamped to the
     /// range from 1 to 1,000,000,000.
     pub fn cost(mut self, cost: impl Fn(&Parts) -> u32 + Send + Sync + 'static) -> Self {
-        self.extractor.cost = Some(Box::new(cost));
+        self.extractor.cost_extractor = Some(Box::new(cost));
         self
     }
 
@@ -123,16 +123,16 @@ impl LayerBuilder {
     /// [`Error::NoRules`], [`Error::UnknownRule`], [`Error::UnsupportedRule`] if a rule lacks a function that it needs, or
     /// [`Error::Config`] for an invalid option.
     pub fn build(mut self) -> Result<RateLimitLayer, Error> {
-        if self.rules.is_empty() {
+        if self.rule_names.is_empty() {
             return Err(Error::NoRules);
         }
-        for name in std::mem::take(&mut self.rules) {
-            let rule = self.rule(&name)?;
+        for name in std::mem::take(&mut self.rule_names) {
+            let rule = self.build_layer_rule(&name)?;
             self.extractor.rules.push(rule);
         }
         if let Some((rule, ..)) = self.key_extractors.first() {
             let problem = format!("rule `{rule}` is not in this layer, or has two key functions");
-            return Err(Error::invalid(
+            return Err(Error::invalid_argument(
                 "LayerBuilder::key",
                 problem,
                 "set one for a rule of the layer",
@@ -140,7 +140,7 @@ impl LayerBuilder {
         }
         if self.extractor.client_ip_header == ClientIpHeader::Forwarded && self.trusted_proxies.is_empty() {
             let method = "LayerBuilder::use_forwarded_header";
-            return Err(Error::invalid(
+            return Err(Error::invalid_argument(
                 method,
                 "no proxy is trusted",
                 "call `trusted_proxies`",
@@ -155,7 +155,7 @@ impl LayerBuilder {
         Ok(RateLimitLayer::new(self.node, self.extractor))
     }
 
-    fn rule(&mut self, name: &str) -> Result<LayerRule, Error> {
+    fn build_layer_rule(&mut self, name: &str) -> Result<LayerRule, Error> {
         let keyed = Arc::clone(self.node.rules.get(name)?);
         let (count_by, mut missing) = (&keyed.base_tier.rule.count_by, keyed.base_tier.rule.missing);
         let function = self.key_extractors.iter().position(|(rule, ..)| rule == name);
@@ -166,8 +166,8 @@ impl LayerBuilder {
             ))
         };
         let source = match (count_by, function.map(|at| self.key_extractors.remove(at))) {
-            (CountBy::Ip, None) => KeySource::Address,
-            (CountBy::All, None) => KeySource::Constant(keyed.text_key("")),
+            (CountBy::Ip, None) => KeySource::ClientAddress,
+            (CountBy::All, None) => KeySource::Constant(keyed.hash_text_key("")),
             (CountBy::Ip | CountBy::All, Some(_)) => {
                 return unsupported("use `consumer` with a key function");
             }
@@ -180,19 +180,19 @@ impl LayerBuilder {
             (_, None) => return unsupported("extract that value with `LayerBuilder::key`"),
         };
         let needs_address = match source {
-            KeySource::Address => true,
+            KeySource::ClientAddress => true,
             KeySource::Constant(_) => false,
-            KeySource::Header(_) | KeySource::Function(_) => missing == MissingPolicy::Ip,
+            KeySource::Header(_) | KeySource::Function(_) => missing == MissingKeyPolicy::Ip,
         };
-        if needs_address && self.extractor.peer_ip.is_none() {
+        if needs_address && self.extractor.peer_ip_extractor.is_none() {
             return unsupported(match source {
-                KeySource::Address => "call `LayerBuilder::client_ip`",
+                KeySource::ClientAddress => "call `LayerBuilder::client_ip`",
                 _ => {
                     "call `LayerBuilder::client_ip` for requests without a key, or use `LayerBuilder::required_key`"
                 }
             });
         }
-        if !keyed.tiers.is_empty() && self.extractor.tier.is_none() {
+        if !keyed.tiers.is_empty() && self.extractor.tier_extractor.is_none() {
             let reason = "it has plans (`overrides`); select them with `LayerBuilder::tier`";
             return Err(Error::unsupported(name, reason));
         }
@@ -206,8 +206,8 @@ impl LayerBuilder {
     fn parse_networks(&self, method: &'static str, to_strings: &[String]) -> Result<Vec<IpNet>, Error> {
         let mut networks = Vec::new();
         for text in to_strings {
-            if self.extractor.peer_ip.is_none() {
-                return Err(Error::invalid(
+            if self.extractor.peer_ip_extractor.is_none() {
+                return Err(Error::invalid_argument(
                     method,
                     "the client address is unknown",
                     "call `client_ip`",
@@ -219,7 +219,7 @@ impl LayerBuilder {
                 }
                 _ => {
                     let remedy = "use an IP address, a CIDR range such as `10.0.0.0/8`, or `private`";
-                    return Err(Error::invalid(
+                    return Err(Error::invalid_argument(
                         method,
                         format!("invalid network `{text}`"),
                         remedy,
@@ -234,7 +234,7 @@ impl LayerBuilder {
 impl fmt::Debug for LayerBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LayerBuilder")
-            .field("rules", &self.rules)
+            .field("rules", &self.rule_names)
             .finish_non_exhaustive()
     }
 }

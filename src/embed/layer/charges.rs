@@ -11,12 +11,12 @@ use http::request::Parts;
 use ipnet::IpNet;
 use smallvec::SmallVec;
 use weir_config::ClientIpHeader;
-use weir_config::request::client_ip::{client_ip, hops, is_trusted};
+use weir_config::request::client_ip::{client_ip, hop_addresses, is_trusted};
 use weir_core::decide::{Charge, Limiter, Networks};
-use weir_core::{Hits, KeyHash, MissingPolicy, Rule};
+use weir_core::{Hits, KeyHash, MissingKeyPolicy, Rule};
 use weir_telemetry::clock::wall_clock;
 
-use crate::rule::KeyedRule;
+use crate::rule::EnforceableRule;
 
 pub(super) type Charges = SmallVec<[Charge; 2]>;
 pub(super) type Extractor<T> = Box<dyn Fn(&Parts) -> T + Send + Sync>;
@@ -25,25 +25,25 @@ pub(super) type Extractor<T> = Box<dyn Fn(&Parts) -> T + Send + Sync>;
 #[derive(Default)]
 pub(super) struct ChargeExtractor {
     pub(super) rules: Vec<LayerRule>,
-    pub(super) peer_ip: Option<Extractor<Option<IpAddr>>>,
+    pub(super) peer_ip_extractor: Option<Extractor<Option<IpAddr>>>,
     pub(super) trusted_proxies: Vec<IpNet>,
     pub(super) client_ip_header: ClientIpHeader,
     pub(super) allowlist: Option<Networks>,
-    pub(super) is_skipped: Option<Extractor<bool>>,
-    pub(super) tier: Option<Extractor<Option<String>>>,
-    pub(super) cost: Option<Extractor<u32>>,
+    pub(super) skip_predicate: Option<Extractor<bool>>,
+    pub(super) tier_extractor: Option<Extractor<Option<String>>>,
+    pub(super) cost_extractor: Option<Extractor<u32>>,
     has_logged_missing_address: AtomicBool,
     has_logged_unknown_tier: AtomicBool,
 }
 
 pub(super) struct LayerRule {
-    pub(super) rule: Arc<KeyedRule>,
+    pub(super) rule: Arc<EnforceableRule>,
     pub(super) key_source: KeySource,
-    pub(super) on_missing_key: MissingPolicy,
+    pub(super) on_missing_key: MissingKeyPolicy,
 }
 
 pub(super) enum KeySource {
-    Address,
+    ClientAddress,
     Constant(KeyHash),
     Header(HeaderName),
     Function(Extractor<Option<String>>),
@@ -52,9 +52,9 @@ pub(super) enum KeySource {
 /// The reason why a request cannot be counted.
 pub(super) enum MissingKey {
     /// The key is absent or ambiguous, and the rule has `missing: deny`.
-    Value,
+    KeyValue,
     /// The application did not supply the client address.
-    Address,
+    ClientAddress,
 }
 
 impl ChargeExtractor {
@@ -67,7 +67,7 @@ impl ChargeExtractor {
         };
         if self.allowlist.as_ref().is_some_and(is_allowed)
             || self
-                .is_skipped
+                .skip_predicate
                 .as_ref()
                 .is_some_and(|is_skipped| is_skipped(request))
         {
@@ -75,11 +75,12 @@ impl ChargeExtractor {
         }
         let tier = self.tier_of(request);
         let cost = self
-            .cost
+            .cost_extractor
             .as_ref()
             .and_then(|cost| Hits::try_new(cost(request).clamp(1, Hits::MAX)));
         for rule in &self.rules {
-            let Some(key) = rule.key(request, || address.ok_or_else(|| self.missing_address()))? else {
+            let Some(key) = rule.key(request, || address.ok_or_else(|| self.report_missing_address()))?
+            else {
                 continue;
             };
             let tier = tier.as_ref().and_then(|name| rule.rule.tiers.get(name));
@@ -96,7 +97,7 @@ impl ChargeExtractor {
     }
 
     fn client_address(&self, request: &Parts) -> Option<IpAddr> {
-        let peer = self.peer_ip.as_ref()?(request)?;
+        let peer = self.peer_ip_extractor.as_ref()?(request)?;
         Some(client_ip(
             peer,
             &request.headers,
@@ -108,11 +109,11 @@ impl ChargeExtractor {
     /// Returns whether `address` is a trusted proxy whose forwarded client address is unreadable.
     fn hides_client(&self, address: IpAddr, request: &Parts) -> bool {
         is_trusted(address, &self.trusted_proxies)
-            && hops(&request.headers, self.client_ip_header).any(|hop| hop.is_none())
+            && hop_addresses(&request.headers, self.client_ip_header).any(|hop| hop.is_none())
     }
 
     fn tier_of(&self, request: &Parts) -> Option<String> {
-        let tier = self.tier.as_ref()?(request)?;
+        let tier = self.tier_extractor.as_ref()?(request)?;
         if !self.has_logged_unknown_tier.load(Relaxed)
             && !self.rules.iter().any(|rule| rule.rule.tiers.contains_key(&tier))
         {
@@ -126,14 +127,14 @@ impl ChargeExtractor {
     }
 
     #[cold]
-    fn missing_address(&self) -> MissingKey {
+    fn report_missing_address(&self) -> MissingKey {
         if !self.has_logged_missing_address.swap(true, Relaxed) {
             weir_telemetry::log::error!(
                 "rejecting requests because the `client_ip` function of the layer returned no address; with axum, serve \
                  `into_make_service_with_connect_info`"
             );
         }
-        MissingKey::Address
+        MissingKey::ClientAddress
     }
 }
 
@@ -145,10 +146,10 @@ impl LayerRule {
         address: impl FnOnce() -> Result<IpAddr, MissingKey>,
     ) -> Result<Option<KeyHash>, MissingKey> {
         let is_absent = match &self.key_source {
-            KeySource::Address => return Ok(Some(self.rule.address_key(address()?))),
+            KeySource::ClientAddress => return Ok(Some(self.rule.hash_address_key(address()?))),
             KeySource::Constant(key) => return Ok(Some(*key)),
             KeySource::Function(function) => match function(request) {
-                Some(key) => return Ok(Some(self.rule.text_key(&key))),
+                Some(key) => return Ok(Some(self.rule.hash_text_key(&key))),
                 None => true,
             },
             KeySource::Header(name) => {
@@ -156,16 +157,16 @@ impl LayerRule {
                 match values.next() {
                     // Conflicting values are no key: a client could otherwise vary the one that the application ignores.
                     Some(first) if values.all(|other| other == first) => {
-                        return Ok(Some(self.rule.header_key(first.as_bytes())));
+                        return Ok(Some(self.rule.hash_header_key(first.as_bytes())));
                     }
                     first => first.is_none(),
                 }
             }
         };
         match self.on_missing_key {
-            MissingPolicy::Deny => Err(MissingKey::Value),
-            MissingPolicy::Skip if is_absent => Ok(None),
-            MissingPolicy::Ip | MissingPolicy::Skip => Ok(Some(self.rule.address_key(address()?))),
+            MissingKeyPolicy::Deny => Err(MissingKey::KeyValue),
+            MissingKeyPolicy::Skip if is_absent => Ok(None),
+            MissingKeyPolicy::Ip | MissingKeyPolicy::Skip => Ok(Some(self.rule.hash_address_key(address()?))),
         }
     }
 }

@@ -31,11 +31,11 @@ impl HeaderWriter {
         Self {
             names: node.limiter().header_names(),
             settings: node.config.limits.headers,
-            limit_values: limits.map(|limit| (limit, static_value(limit))).collect(),
+            limit_values: limits.map(|limit| (limit, interned_limit_value(limit))).collect(),
         }
     }
 
-    pub(super) fn add(&self, decision: &Decision, map: &mut HeaderMap) {
+    pub(super) fn add_rate_limit_headers(&self, decision: &Decision, map: &mut HeaderMap) {
         let limits = &self.limit_values;
         headers::write_headers(
             decision,
@@ -60,8 +60,10 @@ impl HeaderSink for HeaderMapSink<'_> {
 }
 
 /// Returns a value whose clones neither allocate nor count references. Each configured limit is leaked once per process.
-fn static_value(limit: u64) -> HeaderValue {
-    static TEXTS: Mutex<BTreeMap<u64, &str>> = Mutex::new(BTreeMap::new());
-    let mut texts = TEXTS.lock().unwrap_or_else(PoisonError::into_inner);
+fn interned_limit_value(limit: u64) -> HeaderValue {
+    static INTERNED_LIMIT_TEXTS: Mutex<BTreeMap<u64, &str>> = Mutex::new(BTreeMap::new());
+    let mut texts = INTERNED_LIMIT_TEXTS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
     HeaderValue::from_static(texts.entry(limit).or_insert_with(|| limit.to_string().leak()))
 }

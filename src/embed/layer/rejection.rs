@@ -16,8 +16,8 @@ use crate::Decision;
 #[derive(Debug)]
 pub struct Rejection<'a> {
     request: &'a Parts,
-    template: Arc<DenialResponse>,
-    denial: Option<(&'a str, Decision)>,
+    response_template: Arc<DenialResponse>,
+    denying_rule_and_decision: Option<(&'a str, Decision)>,
 }
 
 impl<'a> Rejection<'a> {
@@ -25,13 +25,13 @@ impl<'a> Rejection<'a> {
     pub(super) fn denied(request: &'a Parts, rule: &'a Rule, decision: Decision) -> Self {
         Self {
             request,
-            template: Arc::clone(&rule.options.denied),
-            denial: Some((&rule.name, decision)),
+            response_template: Arc::clone(&rule.options.denied),
+            denying_rule_and_decision: Some((&rule.name, decision)),
         }
     }
 
     /// Returns the rejection of a request that could not be decided.
-    pub(super) fn undecided(request: &'a Parts, status: StatusCode, message: &str) -> Self {
+    pub(super) fn without_decision(request: &'a Parts, status: StatusCode, message: &str) -> Self {
         let answer = DenialResponse {
             status,
             message: message.to_owned(),
@@ -39,8 +39,8 @@ impl<'a> Rejection<'a> {
         };
         Self {
             request,
-            template: Arc::new(answer),
-            denial: None,
+            response_template: Arc::new(answer),
+            denying_rule_and_decision: None,
         }
     }
 
@@ -53,32 +53,32 @@ impl<'a> Rejection<'a> {
     /// Returns the status that [`RateLimitLayer`](super::RateLimitLayer) lists for the cause.
     #[must_use]
     pub fn status(&self) -> StatusCode {
-        self.template.status
+        self.response_template.status
     }
 
     /// Returns a sentence for the client: the rule's `denied.message`, or the reason why there is no decision.
     #[must_use]
     pub fn message(&self) -> &str {
-        &self.template.message
+        &self.response_template.message
     }
 
     /// Returns the name of the rule that denied the request, as `RULE/TIER` for a tier.
     #[must_use]
     pub fn rule(&self) -> Option<&str> {
-        self.denial.map(|(rule, _)| rule)
+        self.denying_rule_and_decision.map(|(rule, _)| rule)
     }
 
     /// Returns the denial, or `None` if the request lacks a key or the limiter has stopped.
     #[must_use]
     pub fn decision(&self) -> Option<Decision> {
-        self.denial.map(|(_, decision)| decision)
+        self.denying_rule_and_decision.map(|(_, decision)| decision)
     }
 
     /// Returns a response with [`Rejection::status`], the rule's `denied.content_type`, and `body`.
     pub fn response<B>(&self, body: B) -> Response<B> {
         let mut response = Response::new(body);
         *response.status_mut() = self.status();
-        if let Some(content_type) = &self.template.content_type {
+        if let Some(content_type) = &self.response_template.content_type {
             response.headers_mut().insert(CONTENT_TYPE, content_type.clone());
         }
         response
@@ -95,7 +95,7 @@ impl<'a> Rejection<'a> {
         };
         response
             .headers_mut()
-            .extend(self.template.headers.iter().cloned());
+            .extend(self.response_template.headers.iter().cloned());
         response
     }
 
@@ -119,9 +119,9 @@ pub(super) trait RejectionHandler<B> {
 /// The default rejection handler, which sends an empty body. It is a struct because a function would have to name the body
 /// type, which need not be `'static`.
 #[derive(Clone)]
-pub(super) struct EmptyBody;
+pub(super) struct EmptyBodyHandler;
 
-impl<B: Default> RejectionHandler<B> for EmptyBody {
+impl<B: Default> RejectionHandler<B> for EmptyBodyHandler {
     fn handle(&self, rejection: &Rejection<'_>) -> Response<B> {
         let mut response = Response::default();
         *response.status_mut() = rejection.status();

@@ -15,7 +15,7 @@ use weir_core::decide::{self, Charge};
 
 use super::charges::{ChargeExtractor, MissingKey};
 use super::headers::HeaderWriter;
-use super::rejection::{EmptyBody, Rejection, RejectionHandler};
+use super::rejection::{EmptyBodyHandler, Rejection, RejectionHandler};
 use crate::Decision;
 use crate::node::{DecisionAttempt, FinalDecision, Node};
 
@@ -67,18 +67,18 @@ pin_project! {
 
 /// Marks the response to a denied request, so that an outer layer does not replace its rate limit headers.
 #[derive(Clone)]
-struct DeniedMarker;
+struct DeniedResponseMarker;
 
 struct LayerState {
     node: Arc<Node>,
     extractor: ChargeExtractor,
-    headers: HeaderWriter,
+    header_writer: HeaderWriter,
 }
 
 impl RateLimitLayer {
     pub(super) fn new(node: Arc<Node>, charger: ChargeExtractor) -> Self {
         Self(Arc::new(LayerState {
-            headers: HeaderWriter::new(&node, &charger.rules),
+            header_writer: HeaderWriter::new(&node, &charger.rules),
             node,
             extractor: charger,
         }))
@@ -139,7 +139,7 @@ where
     }
 
     fn call(&mut self, request: Request<RequestBody>) -> Self::Future {
-        self.call_with_handler(request, &EmptyBody)
+        self.call_with_handler(request, &EmptyBodyHandler)
     }
 }
 
@@ -183,16 +183,16 @@ impl<S> RateLimit<S> {
             },
         };
         let undecided =
-            |status, message| rejected(Rejection::undecided(&parts, status, message).respond(handler));
+            |status, message| rejected(Rejection::without_decision(&parts, status, message).respond(handler));
         let charges = match self.layer.extractor.charges(self.layer.node.limiter(), &parts) {
             Ok(charges) => charges,
-            Err(MissingKey::Value) => {
+            Err(MissingKey::KeyValue) => {
                 return undecided(
                     StatusCode::FORBIDDEN,
                     "the request is missing a value required for rate limiting",
                 );
             }
-            Err(MissingKey::Address) => {
+            Err(MissingKey::ClientAddress) => {
                 return undecided(StatusCode::INTERNAL_SERVER_ERROR, "the client address is unknown");
             }
         };
@@ -224,7 +224,7 @@ impl<S> RateLimit<S> {
                         return Ok(response);
                     }
                     let mut result = inner.call(Request::from_parts(parts, body)).await;
-                    policy.complete(&mut verdict, result.as_mut().ok());
+                    policy.finish_admitted_request(&mut verdict, result.as_mut().ok());
                     result
                 });
                 State::Waiting { future }
@@ -248,7 +248,7 @@ where
                 policy,
             } => {
                 let mut result = ready!(future.poll(context));
-                policy.complete(verdict, result.as_mut().ok());
+                policy.finish_admitted_request(verdict, result.as_mut().ok());
                 Poll::Ready(result)
             }
             StateProjection::Rejected { response } => {
@@ -271,16 +271,17 @@ impl LayerState {
         let rule = self.node.rule_at(decision.denier()?.rule);
         let rejection = Rejection::denied(request, rule, Decision::new(decision, charges));
         let mut response = rejection.respond(handler);
-        self.headers.add(decision, response.headers_mut());
+        self.header_writer
+            .add_rate_limit_headers(decision, response.headers_mut());
         rejection.add_retry_hint(&mut response);
-        response.extensions_mut().insert(DeniedMarker);
+        response.extensions_mut().insert(DeniedResponseMarker);
         Some(response)
     }
 
     /// Ends an admitted request: releases its slots, counts the cost that `response` reports, and adds the headers.
-    fn complete<B>(&self, verdict: &mut FinalDecision, response: Option<&mut Response<B>>) {
-        drop(std::mem::take(&mut verdict.slots));
-        let (hold, Some(response)) = (verdict.hold.take(), response) else {
+    fn finish_admitted_request<B>(&self, verdict: &mut FinalDecision, response: Option<&mut Response<B>>) {
+        drop(std::mem::take(&mut verdict.concurrency_slots));
+        let (hold, Some(response)) = (verdict.cost_hold.take(), response) else {
             return;
         };
         if let Some(mut hold) = hold {
@@ -297,8 +298,9 @@ impl LayerState {
                 response.headers_mut().remove(name);
             }
         }
-        if response.extensions().get::<DeniedMarker>().is_none() {
-            self.headers.add(&verdict.decision, response.headers_mut());
+        if response.extensions().get::<DeniedResponseMarker>().is_none() {
+            self.header_writer
+                .add_rate_limit_headers(&verdict.decision, response.headers_mut());
         }
     }
 }

@@ -21,7 +21,7 @@ pub struct CompareArgs {
     #[arg(long, value_name = "LIMIT", default_value = "100/10s")]
     pub limit: WindowLimit,
     /// Response time of the upstream for a concurrency limit, 1ms to 2s [default: 500ms].
-    #[arg(long, value_name = "DURATION", value_parser = crate::args::upstream_delay, help_heading = "Traffic")]
+    #[arg(long, value_name = "DURATION", value_parser = crate::args::parse_upstream_delay, help_heading = "Traffic")]
     pub upstream_delay: Option<Duration>,
     /// Key that the limit counts by: ip, header:NAME, cookie:NAME, query:NAME, path, method, route, upstream,
     /// consumer, credential, claim:NAME or all. Combine keys with `+`.
@@ -33,7 +33,7 @@ pub struct CompareArgs {
     pub rate: u32,
     /// Duration of the traffic per mode, 1s to 10m. Traffic starts at a window boundary. A partial window is
     /// excluded from the results unless it is the only one.
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Traffic")]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_run_duration, help_heading = "Traffic")]
     pub duration: Duration,
     /// Distribution of requests across nodes: `even` (round-robin), `one` (first node only), `zipf` (node n
     /// gets 1/n of the first node's traffic) or `burst` (round-robin, all at the start of each window).
@@ -116,18 +116,18 @@ impl CompareArgs {
     }
 
     /// Returns the response time of the upstream, if the limit is a concurrency limit.
-    pub(crate) fn response_time(&self) -> Option<Duration> {
+    pub(crate) fn upstream_response_time(&self) -> Option<Duration> {
         let delay = self.upstream_delay.unwrap_or(UPSTREAM_DELAY);
         (self.limit.kind() == LimitKind::Concurrency).then_some(delay)
     }
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
-    crate::args::parse_duration_in(text, Duration::from_secs(1), Duration::from_secs(600))
+fn parse_run_duration(text: &str) -> Result<Duration, String> {
+    crate::args::parse_duration_in_range(text, Duration::from_secs(1), Duration::from_secs(600))
 }
 
 /// Returns the time in which an empty bucket fills; `None` for other limits.
-pub(super) fn refill_time(limit: WindowLimit) -> Option<Duration> {
+pub(super) fn bucket_refill_time(limit: WindowLimit) -> Option<Duration> {
     let LimitKind::Bucket { burst } = limit.kind() else {
         return None;
     };
@@ -137,7 +137,7 @@ pub(super) fn refill_time(limit: WindowLimit) -> Option<Duration> {
 
 /// Returns the peak number of requests at the slow upstream under a concurrency limit, assuming that nodes do not share counts.
 pub(super) fn in_flight_max(args: &CompareArgs) -> u64 {
-    let seconds = args.response_time().unwrap_or_default().as_secs_f64();
+    let seconds = args.upstream_response_time().unwrap_or_default().as_secs_f64();
     let seconds = if args.pattern == Pattern::Burst {
         seconds.ceil()
     } else {
@@ -154,21 +154,21 @@ mod tests {
 
     use super::*;
 
-    fn command() -> Command {
+    fn clap_command() -> Command {
         CompareArgs::augment_args(Command::new("compare"))
     }
 
     impl CompareArgs {
         /// Parses `flags` as the arguments of `weir compare`.
         pub(crate) fn from_flags(flags: &[&str]) -> Self {
-            let matches = command().get_matches_from([&["compare"][..], flags].concat());
+            let matches = clap_command().get_matches_from([&["compare"][..], flags].concat());
             Self::from_arg_matches(&matches).unwrap()
         }
     }
 
     #[test]
     fn what_the_environment_says_to_other_commands_is_no_flag_of_this_one() {
-        let command = command();
+        let command = clap_command();
         let mut arguments = command.get_arguments();
         assert!(arguments.all(|argument| argument.get_env().is_none()));
         let token = ["compare", "--admin-token", "t"];
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn its_help_names_all_that_a_limit_can_go_by() {
-        let help = command().render_long_help().to_string();
+        let help = clap_command().render_long_help().to_string();
         for form in CountBy::FORMS {
             assert!(help.contains(form), "{form}");
         }

@@ -11,7 +11,7 @@ use crate::compare::measurement::{self, ModeResult};
 use crate::compare::progress::ProgressLine;
 use crate::compare::report;
 use crate::compare::report::summary::Comparison;
-use crate::compare::validation::{check, ineffective_flags, select_modes};
+use crate::compare::validation::{ineffective_flag_warnings, select_modes, validate_args};
 use crate::local_cluster::wait_for_interrupt;
 
 /// Runs the comparison, and prints the result. All child processes have exited when this returns.
@@ -20,11 +20,11 @@ use crate::local_cluster::wait_for_interrupt;
 /// The flags are inconsistent; a node, request or fault failed; the clients' and the upstream's counts differ; or the run was
 /// interrupted.
 pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
-    check(args)?;
+    validate_args(args)?;
     let ((modes, omitted), token) = (select_modes(args)?, args.token());
     for reason in omitted
         .into_iter()
-        .chain(ineffective_flags(args).map(str::to_owned))
+        .chain(ineffective_flag_warnings(args).map(str::to_owned))
     {
         writeln!(io::stderr(), "weir: {reason}")?;
     }
@@ -36,7 +36,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     let comparing = async {
         let mut runs: Vec<ModeResult> = Vec::new();
         for contestant in modes {
-            let run = measurement::run(contestant, args, &progress).await;
+            let run = measurement::measure_with_retries(contestant, args, &progress).await;
             runs.push(run.with_context(|| format!("failed to measure {contestant}"))?);
         }
         Ok(runs)
@@ -56,12 +56,12 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     let text = if args.json {
         serde_json::to_string(&comparison)?
     } else {
-        comparison.table().to_string()
+        comparison.result_table().to_string()
     };
     writeln!(io::stdout(), "{text}")?;
     // Written last, so that a full disk does not lose the printed result.
     if let Some(path) = &args.report {
-        fs::write(path, report::html::html(&comparison)?)
+        fs::write(path, report::html::render_page(&comparison)?)
             .with_context(|| format!("failed to write {}", path.display()))?;
     }
     Ok(())

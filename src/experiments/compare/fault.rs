@@ -25,10 +25,10 @@ pub enum Fault {
 }
 
 /// Returns the reason if `faults` cannot be injected in a run of `duration` with `nodes` nodes.
-pub(crate) fn find_problem(faults: &[Fault], nodes: u16, duration: Duration) -> Option<String> {
+pub(crate) fn find_validation_error(faults: &[Fault], nodes: u16, duration: Duration) -> Option<String> {
     let mut killed = BTreeSet::new();
     for fault in faults {
-        if let Some(problem) = fault.find_problem(nodes, duration) {
+        if let Some(problem) = fault.find_validation_error(nodes, duration) {
             return Some(problem);
         }
         if let Fault::Kill { node, .. } = fault
@@ -42,7 +42,7 @@ pub(crate) fn find_problem(faults: &[Fault], nodes: u16, duration: Duration) -> 
 }
 
 /// Returns the partition intervals in order, with overlapping or adjacent ones merged.
-pub(crate) fn partitions(faults: &[Fault]) -> Vec<Range<Duration>> {
+pub(crate) fn partition_intervals(faults: &[Fault]) -> Vec<Range<Duration>> {
     let all = faults.iter().filter_map(|fault| match fault {
         Fault::Partition(times) => Some(times.clone()),
         _ => None,
@@ -70,7 +70,7 @@ pub(crate) fn loss_rate(faults: &[Fault]) -> f64 {
 
 impl Fault {
     /// Returns the reason if this fault cannot be injected, regardless of other faults.
-    fn find_problem(&self, nodes: u16, duration: Duration) -> Option<String> {
+    fn find_validation_error(&self, nodes: u16, duration: Duration) -> Option<String> {
         match self {
             Self::Partition(_) | Self::Loss(_) if nodes < 2 => {
                 Some(format!("fault `{self}` requires at least two nodes"))
@@ -126,7 +126,7 @@ fn parse_fault(text: &str) -> Option<Fault> {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = crate::args::duration_argument;
+        let time = crate::args::format_duration_argument;
         match self {
             Self::Partition(times) => write!(f, "partition:{}..{}", time(times.start), time(times.end)),
             Self::Kill { node, at } => write!(f, "kill:{node}@{}", time(*at)),
@@ -168,14 +168,15 @@ mod tests {
         }
     }
 
-    fn faults(texts: &str) -> Vec<Fault> {
+    fn parse_faults(texts: &str) -> Vec<Fault> {
         texts.split(',').map(|text| text.parse().unwrap()).collect()
     }
 
     #[test]
     fn faults_that_cannot_happen_are_named() {
-        let objects =
-            |texts: &str, nodes| find_problem(&faults(texts), nodes, Duration::from_secs(10)).is_some();
+        let objects = |texts: &str, nodes| {
+            find_validation_error(&parse_faults(texts), nodes, Duration::from_secs(10)).is_some()
+        };
         assert!(!objects("partition:2s..10s", 2) && objects("partition:2s..11s", 2));
         assert!(!objects("kill:2@9s", 2) && objects("kill:3@9s", 2) && objects("kill:1@10s", 2));
         assert!(objects("kill:1@1s", 1) && objects("loss:1%", 1));
@@ -186,18 +187,18 @@ mod tests {
 
     #[test]
     fn partitions_that_overlap_end_with_the_last_of_them() {
-        let merged = partitions(&faults(
+        let merged = partition_intervals(&parse_faults(
             "partition:5s..6s,partition:1s..4s,loss:1%,partition:1s..2s,partition:4s..5s",
         ));
         let seconds = |from, to| Duration::from_secs(from)..Duration::from_secs(to);
         assert_eq!(merged, [seconds(1, 6)]);
-        let apart = partitions(&faults("partition:3s..4s,partition:1s..2s"));
+        let apart = partition_intervals(&parse_faults("partition:3s..4s,partition:1s..2s"));
         assert_eq!(apart, [seconds(1, 2), seconds(3, 4)]);
     }
 
     #[test]
     fn losses_add_up_as_chances_do() {
-        assert!((loss_rate(&faults("loss:50%,loss:20%,kill:1@1s")) - 0.6).abs() < 1e-9);
+        assert!((loss_rate(&parse_faults("loss:50%,loss:20%,kill:1@1s")) - 0.6).abs() < 1e-9);
         assert!(loss_rate(&[]).abs() < f64::EPSILON);
     }
 }

@@ -15,8 +15,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) struct GossipSample {
     /// The time since the start of the run.
     pub(crate) elapsed: Duration,
-    pub(crate) bytes: f64,
-    pub(crate) datagrams: f64,
+    pub(crate) sent_bytes_total: f64,
+    pub(crate) sent_datagrams_total: f64,
 }
 
 /// Samples the nodes' metrics from `begin` to `end`. An unreachable node counts with its last values.
@@ -25,7 +25,7 @@ pub(crate) async fn collect_samples(
     begin: Instant,
     end: Instant,
 ) -> anyhow::Result<Vec<GossipSample>> {
-    let mut clients = clients_for(nodes.iter().map(|node| &node.admin))?;
+    let mut clients = clients_for(nodes.iter().map(|node| &node.admin_address))?;
     let mut last = vec![(0.0, 0.0); nodes.len()];
     let mut samples = Vec::new();
     let mut next_at = begin;
@@ -38,8 +38,8 @@ pub(crate) async fn collect_samples(
         }
         samples.push(GossipSample {
             elapsed: begin.elapsed(),
-            bytes: last.iter().map(|(bytes, _)| bytes).sum(),
-            datagrams: last.iter().map(|(_, datagrams)| datagrams).sum(),
+            sent_bytes_total: last.iter().map(|(bytes, _)| bytes).sum(),
+            sent_datagrams_total: last.iter().map(|(_, datagrams)| datagrams).sum(),
         });
         next_at += SAMPLE_INTERVAL;
     }
@@ -77,14 +77,17 @@ mod tests {
         assert_eq!(parse_sent_traffic(""), None);
         let sample = |seconds, bytes| GossipSample {
             elapsed: Duration::from_secs(seconds),
-            bytes,
-            datagrams: 0.0,
+            sent_bytes_total: bytes,
+            sent_datagrams_total: 0.0,
         };
         assert_eq!(
             rate_per_second(&[sample(1, 100.0), sample(2, 150.0), sample(3, 300.0)], |one| one
-                .bytes),
+                .sent_bytes_total),
             Some(100.0)
         );
-        assert_eq!(rate_per_second(&[sample(1, 100.0)], |one| one.bytes), None);
+        assert_eq!(
+            rate_per_second(&[sample(1, 100.0)], |one| one.sent_bytes_total),
+            None
+        );
     }
 }

@@ -18,13 +18,13 @@ use weir_client::http::{Client, Response, is_connection_refused};
 use weir_core::{CountBy, Period, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 
-use super::plan::Arrival;
+use super::plan::ScheduledRequest;
 
 /// The header that identifies a client, unless the limit counts by something else. The Redis gateway always counts by it.
 pub(crate) use crate::echo::CLIENT_HEADER;
 
 /// The most connections to one node, besides those that wait for a slow upstream.
-const CONNECTIONS_MAX: usize = 128;
+const CONNECTIONS_PER_NODE_MAX: usize = 128;
 
 /// The number of overdue requests to send before yielding to other tasks.
 const REQUESTS_PER_YIELD: usize = 32;
@@ -34,8 +34,8 @@ const REQUESTS_PER_YIELD: usize = 32;
 pub(crate) struct RequestRecord {
     /// The send time, relative to the start of the first window.
     pub(crate) sent_at: Duration,
-    pub(crate) node: usize,
-    pub(crate) client: u32,
+    pub(crate) node_index: usize,
+    pub(crate) client_index: u32,
     /// The start of the window in which the request was decided.
     pub(crate) window_start: UnixMillis,
     pub(crate) outcome: RequestOutcome,
@@ -56,35 +56,35 @@ pub(crate) enum RequestOutcome {
 pub(crate) struct LoadGenerator {
     pools: Arc<[ConnectionPool]>,
     count_by: CountBy,
-    period: Period,
+    window_period: Period,
 }
 
 struct ConnectionPool {
     address: String,
     idle_clients: Mutex<Vec<Client>>,
-    slots: Semaphore,
+    connection_permits: Semaphore,
 }
 
 impl LoadGenerator {
     /// Returns a generator for the nodes at `addresses`, whose limit has the key `count_by` and windows of `period`. Up to
-    /// `in_flight` requests wait for a slow upstream.
+    /// `in_flight_by_client` requests wait for a slow upstream.
     pub(crate) fn new(addresses: Vec<String>, count_by: CountBy, period: Period, in_flight: usize) -> Self {
         let pool = |address| ConnectionPool {
             address,
             idle_clients: Mutex::default(),
-            slots: Semaphore::new(CONNECTIONS_MAX + in_flight),
+            connection_permits: Semaphore::new(CONNECTIONS_PER_NODE_MAX + in_flight),
         };
         Self {
             pools: addresses.into_iter().map(pool).collect(),
             count_by,
-            period,
+            window_period: period,
         }
     }
 
     /// Opens enough connections in advance for `requests` simultaneous requests.
-    pub(crate) async fn connect(&self, requests: usize) -> anyhow::Result<()> {
+    pub(crate) async fn open_connections(&self, requests: usize) -> anyhow::Result<()> {
         for pool in &*self.pools {
-            for _ in 0..requests.div_ceil(self.pools.len()).min(CONNECTIONS_MAX) {
+            for _ in 0..requests.div_ceil(self.pools.len()).min(CONNECTIONS_PER_NODE_MAX) {
                 let mut client = Client::new(&pool.address)?;
                 client.connect().await?;
                 pool.idle_clients().push(client);
@@ -94,7 +94,7 @@ impl LoadGenerator {
     }
 
     /// Sends `arrivals` at their times relative to `begin`, and waits for the responses.
-    pub(crate) async fn send(&self, arrivals: &[Arrival], begin: Instant) -> Vec<RequestRecord> {
+    pub(crate) async fn send(&self, arrivals: &[ScheduledRequest], begin: Instant) -> Vec<RequestRecord> {
         let mut tasks = JoinSet::new();
         for (number, arrival) in arrivals.iter().enumerate() {
             let send_at = begin + arrival.send_at;
@@ -109,49 +109,49 @@ impl LoadGenerator {
         tasks.join_all().await
     }
 
-    async fn send_one(&self, arrival: Arrival, begin: Instant) -> RequestRecord {
-        let (path, headers) = client_request(arrival.client, &self.count_by);
+    async fn send_one(&self, arrival: ScheduledRequest, begin: Instant) -> RequestRecord {
+        let (path, headers) = client_path_and_headers(arrival.client_index, &self.count_by);
         let mut exchange = RequestRecord {
             sent_at: begin.elapsed(),
-            node: arrival.node,
-            client: arrival.client,
+            node_index: arrival.node_index,
+            client_index: arrival.client_index,
             window_start: UnixMillis(0),
             outcome: RequestOutcome::Unanswered,
         };
         // Like a load balancer, try the next node if one refuses the connection.
         for attempt in 0..self.pools.len() {
-            exchange.node = (arrival.node + attempt) % self.pools.len();
-            match self.pools[exchange.node].get(&path, headers.clone()).await {
+            exchange.node_index = (arrival.node_index + attempt) % self.pools.len();
+            match self.pools[exchange.node_index].get(&path, headers.clone()).await {
                 Ok(response) => {
                     exchange.outcome = RequestOutcome::from_status(response.status);
-                    exchange.window_start = self.window(&response);
+                    exchange.window_start = self.window_start_of(&response);
                     return exchange;
                 }
                 Err(error) if is_connection_refused(&error) => {}
                 Err(_) => break,
             }
         }
-        exchange.window_start = self.period.window_at(wall_clock()).start;
+        exchange.window_start = self.window_period.window_at(wall_clock()).start;
         exchange
     }
 
     /// Returns the window start from the `x-weir-window` header, or else by the local clock.
-    fn window(&self, response: &Response) -> UnixMillis {
+    fn window_start_of(&self, response: &Response) -> UnixMillis {
         let header = response.header("x-weir-window");
         let reported = header.and_then(|start| start.parse().ok());
-        reported.map_or_else(|| self.period.window_at(wall_clock()).start, UnixMillis)
+        reported.map_or_else(|| self.window_period.window_at(wall_clock()).start, UnixMillis)
     }
 }
 
-/// Returns whether the clients of [`client_request`] get separate limits under the key `count_by`.
-pub(crate) fn separates_clients(count_by: &CountBy) -> bool {
+/// Returns whether the clients of [`client_path_and_headers`] get separate limits under the key `count_by`.
+pub(crate) fn has_per_client_limits(count_by: &CountBy) -> bool {
     use weir_core::CountBy::{Cookie, Header, Ip, Path, Query};
     let mut parts = count_by.parts().iter();
     parts.any(|part| matches!(part, Ip | Header(_) | Cookie(_) | Query(_) | Path))
 }
 
 /// Returns the path and headers that identify `client` to a limit with the key `count_by`.
-fn client_request(client: u32, count_by: &CountBy) -> (String, HeaderMap) {
+fn client_path_and_headers(client: u32, count_by: &CountBy) -> (String, HeaderMap) {
     let name = format!("client-{client}");
     let value = HeaderValue::try_from(&name).expect("letters and digits");
     let mut headers = HeaderMap::from_iter([(CLIENT_HEADER, value.clone())]);
@@ -190,7 +190,7 @@ fn client_request(client: u32, count_by: &CountBy) -> (String, HeaderMap) {
 
 impl ConnectionPool {
     async fn get(&self, path: &str, headers: HeaderMap) -> anyhow::Result<Response> {
-        let _slot = self.slots.acquire().await?;
+        let _slot = self.connection_permits.acquire().await?;
         let idle = self.idle_clients().pop();
         let mut client = idle.map_or_else(|| Client::new(&self.address), Ok)?;
         let response = client.request(Method::GET, path, headers, Bytes::new()).await?;
@@ -221,11 +221,11 @@ mod tests {
     fn clients_show_themselves_in_what_is_counted_by() {
         let shown = |count_by: &str, shown_in: &str| {
             let count_by = count_by.parse().unwrap();
-            let (path, headers) = client_request(7, &count_by);
+            let (path, headers) = client_path_and_headers(7, &count_by);
             let header = headers
                 .get(shown_in)
                 .map(|value| value.to_str().unwrap().to_owned());
-            (separates_clients(&count_by), path, header)
+            (has_per_client_limits(&count_by), path, header)
         };
         let header = |value: &str| Some(value.to_owned());
         let root = || "/".to_owned();
@@ -252,7 +252,7 @@ mod tests {
             "credential",
             "method+route",
         ] {
-            assert!(!separates_clients(&count_by.parse().unwrap()), "{count_by}");
+            assert!(!has_per_client_limits(&count_by.parse().unwrap()), "{count_by}");
         }
     }
 }

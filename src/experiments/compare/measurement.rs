@@ -16,8 +16,8 @@ use super::args::CompareArgs;
 use super::fault::{self, Fault};
 use super::gossip_traffic::{self, GossipSample};
 use super::load_generator::{LoadGenerator, RequestOutcome, RequestRecord};
-use super::plan::{Arrival, ComparedMode, Pattern, Traffic, first_window, measured_windows};
-use super::probes::{Latencies, convergence, latencies};
+use super::plan::{ComparedMode, Pattern, ScheduledRequest, Traffic, first_window, measured_windows};
+use super::probes::{Latencies, convergence, measure_latencies};
 use super::progress::ProgressLine;
 use super::relay::Relay;
 use super::statistics::{AdmissionStats, Percentiles};
@@ -25,7 +25,7 @@ use super::testbed::Testbed;
 use crate::local_cluster::{Processes, Upstream};
 
 /// The time reserved for opening connections before the first measured window.
-const CONNECT_TIME: Duration = Duration::from_millis(300);
+const CONNECTION_SETUP_TIME: Duration = Duration::from_millis(300);
 /// The delay from a window's start to the first request. Clocks have millisecond resolution, and may be adjusted during a run.
 const FIRST_REQUEST_DELAY: Duration = Duration::from_millis(10);
 
@@ -79,7 +79,7 @@ impl ModeResult {
     /// Returns the limit of all clients in one window, or the admissions of an exact limiter if there are no windows.
     pub(crate) fn total_limit(&self) -> u64 {
         match self.windows {
-            0 => self.tally.exact_admitted(),
+            0 => self.tally.exact_limiter_admitted(),
             _ => self.limit * u64::from(self.clients),
         }
     }
@@ -91,7 +91,7 @@ pub(crate) struct ChartData {
     pub(crate) requests: Vec<RequestRecord>,
     pub(crate) latencies: Latencies,
     pub(crate) convergence: Vec<Duration>,
-    pub(crate) gossip: Vec<GossipSample>,
+    pub(crate) gossip_samples: Vec<GossipSample>,
 }
 
 /// Measures `contestant`, and repeats the run if the wall clock jumped during it.
@@ -99,13 +99,13 @@ pub(crate) struct ChartData {
 /// # Errors
 /// Nodes fail to start or return a status other than 200 and 429, a fault has no effect, the machine is too slow, or the clock
 /// jumps in every attempt.
-pub(crate) async fn run(
+pub(crate) async fn measure_with_retries(
     contestant: ComparedMode,
     args: &CompareArgs,
     progress: &ProgressLine,
 ) -> anyhow::Result<ModeResult> {
     for _ in 0..RUN_ATTEMPTS_MAX {
-        if let Some(run) = try_run(contestant, args, progress).await? {
+        if let Some(run) = try_measure_mode(contestant, args, progress).await? {
             return Ok(run);
         }
         weir_telemetry::log::warn!("system clock jumped while measuring {contestant}; repeating the run");
@@ -116,7 +116,7 @@ pub(crate) async fn run(
 }
 
 /// Makes one attempt at a run. Returns `None` if the wall clock jumped during it.
-async fn try_run(
+async fn try_measure_mode(
     contestant: ComparedMode,
     args: &CompareArgs,
     progress: &ProgressLine,
@@ -125,7 +125,7 @@ async fn try_run(
     let mut testbed = if args.targets.is_empty() {
         Testbed::start(contestant, args).await?
     } else {
-        Testbed::external(&args.targets)
+        Testbed::for_running_cluster(&args.targets)
     };
     let ready = prepare_mode(contestant, args, &mut testbed).await?;
     let run = measure(contestant, args, &mut testbed, ready, progress).await;
@@ -143,7 +143,7 @@ async fn prepare_mode(
         cluster.wait_for_shares(&mut testbed.processes).await?;
     }
     // In a running cluster, earlier traffic may have emptied the buckets.
-    let refill = super::args::refill_time(args.limit).filter(|_| !args.targets.is_empty());
+    let refill = super::args::bucket_refill_time(args.limit).filter(|_| !args.targets.is_empty());
     let now = wall_clock().plus(refill.unwrap_or_default());
     let (ComparedMode::Mode(mode), Some(admin)) = (contestant, &args.admin) else {
         return Ok(now);
@@ -165,11 +165,11 @@ async fn measure(
     progress: &ProgressLine,
 ) -> anyhow::Result<Option<ModeResult>> {
     let period = args.traffic_period();
-    let exact = ExactLimiter::new(args.limit, args.response_time().unwrap_or_default());
+    let exact = ExactLimiter::new(args.limit, args.upstream_response_time().unwrap_or_default());
     let limit = args.limit.limit.hits();
     progress.set_message(&format!("{contestant}: measuring latency"));
     let latencies = match &testbed.upstream {
-        Some(_) => latencies(&testbed.addresses, args.limit.cost_max().unwrap_or(limit)).await?,
+        Some(_) => measure_latencies(&testbed.node_addresses, args.limit.cost_max().unwrap_or(limit)).await?,
         None => Latencies::default(),
     };
     let weir_nodes = testbed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
@@ -184,16 +184,16 @@ async fn measure(
         _ => Vec::new(),
     };
     progress.set_message(&format!("{contestant}: waiting for the next window"));
-    let first = first_window(period, ready.max(wall_clock().plus(CONNECT_TIME)));
+    let first = first_window(period, ready.max(wall_clock().plus(CONNECTION_SETUP_TIME)));
     let mut windows = measured_windows(first, period, args.duration);
     let begin = Instant::now() + first.start.since(wall_clock()) + FIRST_REQUEST_DELAY;
     let end = begin + args.duration;
-    let arrivals = traffic(args, testbed.addresses.len()).arrivals(first, period);
+    let arrivals = traffic_from_args(args, testbed.node_addresses.len()).scheduled_requests(first, period);
     let in_flight = usize::try_from(super::args::in_flight_max(args))?;
-    let addresses = testbed.addresses.clone();
+    let addresses = testbed.node_addresses.clone();
     let nodes = LoadGenerator::new(addresses, args.limit_by.clone(), period, in_flight);
-    nodes.connect(largest_burst(&arrivals)).await?;
-    let before = upstream_requests(testbed.upstream.as_ref()).await?;
+    nodes.open_connections(largest_burst(&arrivals)).await?;
+    let before = upstream_request_count(testbed.upstream.as_ref()).await?;
     ensure!(
         Instant::now() < begin,
         "the window started before setup finished: the machine is overloaded, retry when it is idle"
@@ -216,9 +216,9 @@ async fn measure(
     {
         return Ok(None);
     }
-    let after = upstream_requests(testbed.upstream.as_ref()).await?;
+    let after = upstream_request_count(testbed.upstream.as_ref()).await?;
     let arrived = before.zip(after).map(|(before, after)| after - before);
-    let unanswered = reconcile_counts(&mut exchanges, arrived, !args.faults.is_empty())?;
+    let unanswered = reconcile_with_upstream_count(&mut exchanges, arrived, !args.faults.is_empty())?;
     let tally = if let Some(exact) = &exact {
         windows.clear();
         // The charts then show the whole run as one window.
@@ -229,7 +229,7 @@ async fn measure(
     } else {
         AdmissionStats::new(&exchanges, &windows, limit)
     };
-    let upstream_peak = match (&testbed.upstream, args.response_time()) {
+    let upstream_peak = match (&testbed.upstream, args.upstream_response_time()) {
         (Some(upstream), Some(_)) => Some(upstream.peak_in_flight().await?),
         _ => None,
     };
@@ -237,27 +237,29 @@ async fn measure(
         requests: exchanges,
         latencies,
         convergence,
-        gossip: gossip?,
+        gossip_samples: gossip?,
     };
     let seconds = args.limit.period.nominal().as_secs_f64();
     Ok(Some(ModeResult {
         mode: contestant,
         pattern: args.pattern,
-        nodes: testbed.addresses.len(),
+        nodes: testbed.node_addresses.len(),
         limit,
-        window_s: args.response_time().is_none().then_some(seconds),
+        window_s: args.upstream_response_time().is_none().then_some(seconds),
         windows: windows.len(),
         clients: args.clients,
         tally,
         upstream_received: arrived,
         upstream_peak,
         unanswered,
-        latency_ms: Percentiles::from_times(&mut details.latencies.added),
-        limited_ms: Percentiles::from_times(&mut details.latencies.limited),
-        unlimited_ms: Percentiles::from_times(&mut details.latencies.unlimited),
-        gossip_bytes_per_second: gossip_traffic::rate_per_second(&details.gossip, |sample| sample.bytes),
-        gossip_datagrams_per_second: gossip_traffic::rate_per_second(&details.gossip, |sample| {
-            sample.datagrams
+        latency_ms: Percentiles::from_times(&mut details.latencies.added_by_limit),
+        limited_ms: Percentiles::from_times(&mut details.latencies.with_limit),
+        unlimited_ms: Percentiles::from_times(&mut details.latencies.without_limit),
+        gossip_bytes_per_second: gossip_traffic::rate_per_second(&details.gossip_samples, |sample| {
+            sample.sent_bytes_total
+        }),
+        gossip_datagrams_per_second: gossip_traffic::rate_per_second(&details.gossip_samples, |sample| {
+            sample.sent_datagrams_total
         }),
         convergence_ms: Percentiles::from_times(&mut details.convergence),
         faults: faults?,
@@ -265,24 +267,24 @@ async fn measure(
     }))
 }
 
-fn traffic(args: &CompareArgs, nodes: usize) -> Traffic {
+fn traffic_from_args(args: &CompareArgs, nodes: usize) -> Traffic {
     Traffic {
         pattern: args.pattern,
-        nodes,
-        clients: args.clients,
-        rate: args.rate,
+        node_count: nodes,
+        client_count: args.clients,
+        requests_per_second: args.rate,
         duration: args.duration,
         seed: args.seed,
     }
 }
 
 /// Returns the largest number of simultaneous requests.
-fn largest_burst(arrivals: &[Arrival]) -> usize {
+fn largest_burst(arrivals: &[ScheduledRequest]) -> usize {
     let same = arrivals.chunk_by(|one, next| one.send_at == next.send_at);
     same.map(<[_]>::len).max().unwrap_or(0)
 }
 
-async fn upstream_requests(upstream: Option<&Upstream>) -> anyhow::Result<Option<u64>> {
+async fn upstream_request_count(upstream: Option<&Upstream>) -> anyhow::Result<Option<u64>> {
     match upstream {
         Some(upstream) => upstream.request_count().await.map(Some),
         None => Ok(None),
@@ -291,13 +293,13 @@ async fn upstream_requests(upstream: Option<&Upstream>) -> anyhow::Result<Option
 
 /// Compares the clients' outcomes with the upstream's request count. Unanswered requests that reached the upstream are marked
 /// as admitted. Returns the number of unanswered requests.
-fn reconcile_counts(
+fn reconcile_with_upstream_count(
     exchanges: &mut [RequestRecord],
     arrived: Option<u64>,
     is_faulty: bool,
 ) -> anyhow::Result<u64> {
     let failed = exchanges.iter().find_map(|one| match one.outcome {
-        RequestOutcome::Failed(status) => Some((one.node, status)),
+        RequestOutcome::Failed(status) => Some((one.node_index, status)),
         _ => None,
     });
     if let Some((node, status)) = failed {
@@ -336,21 +338,21 @@ async fn inject_faults(
     processes: &mut Processes,
     begin: Instant,
 ) -> anyhow::Result<Vec<String>> {
-    enum Step<'a> {
-        Partition(bool),
-        Kill(&'a str),
+    enum FaultAction<'a> {
+        SetPartitioned(bool),
+        KillNode(&'a str),
     }
     let mut steps = Vec::new();
     // Without a relay, the nodes count in Redis and do not gossip.
     if relay.is_some() {
-        for times in fault::partitions(&args.faults) {
-            steps.push((times.start, Step::Partition(true)));
-            steps.push((times.end, Step::Partition(false)));
+        for times in fault::partition_intervals(&args.faults) {
+            steps.push((times.start, FaultAction::SetPartitioned(true)));
+            steps.push((times.end, FaultAction::SetPartitioned(false)));
         }
     }
     for fault in &args.faults {
         if let Fault::Kill { node, at } = fault {
-            steps.push((*at, Step::Kill(&nodes[usize::from(*node) - 1])));
+            steps.push((*at, FaultAction::KillNode(&nodes[usize::from(*node) - 1])));
         }
     }
     steps.sort_by_key(|(at, _)| *at);
@@ -358,11 +360,11 @@ async fn inject_faults(
     for (at, step) in steps {
         sleep_until(begin + at).await;
         match step {
-            Step::Partition(is_partitioned) => relay
+            FaultAction::SetPartitioned(is_partitioned) => relay
                 .into_iter()
                 .for_each(|relay| relay.set_partitioned(is_partitioned)),
-            Step::Kill(name) => {
-                processes.crash(name).await?;
+            FaultAction::KillNode(name) => {
+                processes.kill_by_name(name).await?;
                 observed.push(format!("{name} was killed"));
             }
         }
@@ -370,7 +372,7 @@ async fn inject_faults(
     sleep_until(begin + args.duration).await;
     if let Some(relay) = relay {
         let stats = relay.stats();
-        let (lost, blocked) = (stats.lost, stats.blocked);
+        let (lost, blocked) = (stats.randomly_dropped, stats.blocked_by_partition);
         let wants = |wanted: fn(&Fault) -> bool| args.faults.iter().any(wanted);
         ensure!(
             blocked > 0 || !wants(|fault| matches!(fault, Fault::Partition(_))),
@@ -380,7 +382,7 @@ async fn inject_faults(
             lost > 0 || !wants(|fault| matches!(fault, Fault::Loss(_))),
             "the loss fault dropped no datagrams"
         );
-        let total = stats.forwarded + lost + blocked;
+        let total = stats.forwarded_datagrams + lost + blocked;
         observed.push(format!(
             "of {total} datagrams, {blocked} were blocked by the partition and {lost} were dropped"
         ));

@@ -45,28 +45,28 @@ pub enum Pattern {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Traffic {
     pub(crate) pattern: Pattern,
-    pub(crate) nodes: usize,
-    pub(crate) clients: u32,
+    pub(crate) node_count: usize,
+    pub(crate) client_count: u32,
     /// Requests per second.
-    pub(crate) rate: u32,
+    pub(crate) requests_per_second: u32,
     pub(crate) duration: Duration,
     pub(crate) seed: u64,
 }
 
 /// One scheduled request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Arrival {
+pub(crate) struct ScheduledRequest {
     /// The send time, relative to the start of the first window.
     pub(crate) send_at: Duration,
-    pub(crate) node: usize,
-    pub(crate) client: u32,
+    pub(crate) node_index: usize,
+    pub(crate) client_index: u32,
 }
 
 impl Traffic {
     /// Returns all requests in send order, beginning at the start of `first`, a window of `period`.
-    pub(crate) fn arrivals(&self, first: Window, period: Period) -> Vec<Arrival> {
+    pub(crate) fn scheduled_requests(&self, first: Window, period: Period) -> Vec<ScheduledRequest> {
         let mut rng = StdRng::seed_from_u64(self.seed);
-        let weights = (1..=self.nodes).map(|index| 1.0 / index as f64);
+        let weights = (1..=self.node_count).map(|index| 1.0 / index as f64);
         let zipf = WeightedIndex::new(weights).expect("a weight for each of at least one node");
         let mut arrivals = Vec::new();
         let (mut window, end) = (first, first.start.plus(self.duration));
@@ -74,7 +74,7 @@ impl Traffic {
         while window.start < end {
             let offset = window.start.since(first.start);
             let length = window.end.min(end).since(window.start);
-            let count = (length.as_secs_f64() * f64::from(self.rate)).round() as u32;
+            let count = (length.as_secs_f64() * f64::from(self.requests_per_second)).round() as u32;
             let step = length.saturating_sub(WINDOW_END_MARGIN) / count.max(1);
             for index in 0..count {
                 let at = match self.pattern {
@@ -82,17 +82,17 @@ impl Traffic {
                     _ => offset + step * index,
                 };
                 let node = match self.pattern {
-                    Pattern::Even | Pattern::Burst => number % self.nodes,
+                    Pattern::Even | Pattern::Burst => number % self.node_count,
                     Pattern::One => 0,
                     Pattern::Zipf => zipf.sample(&mut rng),
                 };
                 // Each client sends one request to every node before the next client starts.
-                let round = u32::try_from(number / self.nodes).unwrap_or(u32::MAX);
-                let client = round % self.clients;
-                arrivals.push(Arrival {
+                let round = u32::try_from(number / self.node_count).unwrap_or(u32::MAX);
+                let client = round % self.client_count;
+                arrivals.push(ScheduledRequest {
                     send_at: at,
-                    node,
-                    client,
+                    node_index: node,
+                    client_index: client,
                 });
                 number += 1;
             }
@@ -182,12 +182,12 @@ mod tests {
 
     use super::*;
 
-    fn traffic(pattern: Pattern, clients: u32) -> Traffic {
+    fn test_traffic(pattern: Pattern, clients: u32) -> Traffic {
         Traffic {
             pattern,
-            nodes: 3,
-            clients,
-            rate: 200,
+            node_count: 3,
+            client_count: clients,
+            requests_per_second: 200,
             duration: Duration::from_secs(10),
             seed: 1,
         }
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn requests_are_evenly_spaced_and_each_client_meets_every_node() {
         let (period, first) = period_and_window(10);
-        let arrivals = traffic(Pattern::Even, 2).arrivals(first, period);
+        let arrivals = test_traffic(Pattern::Even, 2).scheduled_requests(first, period);
         assert_eq!(arrivals.len(), 2000);
         let gaps = arrivals.windows(2).map(|pair| pair[1].send_at - pair[0].send_at);
         assert!(
@@ -215,7 +215,7 @@ mod tests {
             for node in 0..3 {
                 let met = arrivals
                     .iter()
-                    .filter(|one| (one.client, one.node) == (client, node));
+                    .filter(|one| (one.client_index, one.node_index) == (client, node));
                 assert!((330..=336).contains(&met.count()), "client {client}, node {node}");
             }
         }
@@ -224,15 +224,15 @@ mod tests {
     #[test]
     fn patterns_do_what_they_are_called() {
         let (period, first) = period_and_window(5);
-        let arrivals = |pattern| traffic(pattern, 1).arrivals(first, period);
-        assert!(arrivals(Pattern::One).iter().all(|one| one.node == 0));
+        let arrivals = |pattern| test_traffic(pattern, 1).scheduled_requests(first, period);
+        assert!(arrivals(Pattern::One).iter().all(|one| one.node_index == 0));
         let burst = arrivals(Pattern::Burst);
         let starts: std::collections::BTreeSet<_> = burst.iter().map(|one| one.send_at.as_secs()).collect();
         assert_eq!(starts.into_iter().collect::<Vec<_>>(), [0, 5]);
         let to = |node| {
             arrivals(Pattern::Zipf)
                 .iter()
-                .filter(|one| one.node == node)
+                .filter(|one| one.node_index == node)
                 .count()
         };
         assert!(to(0) > to(1) && to(1) > to(2) && to(2) > 0);
@@ -259,8 +259,8 @@ mod tests {
         #[test]
         fn no_request_is_sent_in_the_last_moments_of_a_window(rate in 1u32..5_000, seconds in 1u64..30, window in 1u64..12) {
             let (period, first) = period_and_window(window);
-            let traffic = Traffic { rate, duration: Duration::from_secs(seconds), ..traffic(Pattern::Even, 1) };
-            for arrival in traffic.arrivals(first, period) {
+            let traffic = Traffic { requests_per_second: rate, duration: Duration::from_secs(seconds), ..test_traffic(Pattern::Even, 1) };
+            for arrival in traffic.scheduled_requests(first, period) {
                 let at = first.start.plus(arrival.send_at);
                 prop_assert!(period.window_at(at).end.since(at) >= WINDOW_END_MARGIN - Duration::from_millis(1));
             }

@@ -16,20 +16,20 @@ use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::Node;
 
 /// The most pairs of requests with and without the limit. The first pairs warm up connections and caches. A slow machine
-/// exceeds [`LATENCY_PROBE_TIME`] to complete [`REQUEST_PAIRS_MIN`].
-const REQUEST_PAIRS_MAX: usize = 1_500;
-const REQUEST_PAIRS_MIN: usize = 150;
-const WARM_UP_PAIRS: usize = 30;
+/// exceeds [`LATENCY_PROBE_TIME`] to complete [`LATENCY_SAMPLE_PAIRS_MIN`].
+const LATENCY_SAMPLE_PAIRS_MAX: usize = 1_500;
+const LATENCY_SAMPLE_PAIRS_MIN: usize = 150;
+const WARM_UP_REQUEST_PAIRS: usize = 30;
 const LATENCY_PROBE_TIME: Duration = Duration::from_millis(1_500);
 
 /// The rule for measuring convergence. It is always near its limit, so its counts are sent immediately.
-pub(crate) const PROBE_RULE: &str = "near";
-pub(crate) const PROBE_LIMIT: u64 = 5;
+pub(crate) const CONVERGENCE_PROBE_RULE: &str = "near";
+pub(crate) const CONVERGENCE_PROBE_LIMIT: u64 = 5;
 /// The duration of the convergence measurement: some hundred samples in gossip mode, and about twenty in bounded mode, where
 /// counts are not urgent.
 const CONVERGENCE_PROBE_TIME: Duration = Duration::from_secs(2);
 /// The pause between two convergence samples.
-const PROBE_PAUSE: Duration = Duration::from_millis(10);
+const CONVERGENCE_SAMPLE_PAUSE: Duration = Duration::from_millis(10);
 const BUSY_POLL_TIME: Duration = Duration::from_millis(5);
 /// The cap on one convergence sample.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,28 +37,28 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The latencies of pairs of requests with and without the limit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Latencies {
-    pub(crate) limited: Vec<Duration>,
-    pub(crate) unlimited: Vec<Duration>,
+    pub(crate) with_limit: Vec<Duration>,
+    pub(crate) without_limit: Vec<Duration>,
     /// For each pair, the latency that the limit added; zero if the limited request was faster.
-    pub(crate) added: Vec<Duration>,
+    pub(crate) added_by_limit: Vec<Duration>,
 }
 
 impl Latencies {
     fn record(&mut self, limited: Duration, unlimited: Duration) {
-        self.limited.push(limited);
-        self.unlimited.push(unlimited);
-        self.added.push(limited.saturating_sub(unlimited));
+        self.with_limit.push(limited);
+        self.without_limit.push(unlimited);
+        self.added_by_limit.push(limited.saturating_sub(unlimited));
     }
 }
 
 /// Sends pairs of requests with and without a limit to the nodes in round robin. The two of a pair are sent back to back, so
 /// that both see the same machine state. The client changes whenever its limit is used up.
-pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<Latencies> {
+pub(crate) async fn measure_latencies(nodes: &[String], limit: u64) -> anyhow::Result<Latencies> {
     let end = Instant::now() + LATENCY_PROBE_TIME;
     let mut clients = clients_for(nodes)?;
     let mut latencies = Latencies::default();
-    for pair in 0..REQUEST_PAIRS_MAX {
-        if pair >= REQUEST_PAIRS_MIN && Instant::now() >= end {
+    for pair in 0..LATENCY_SAMPLE_PAIRS_MAX {
+        if pair >= LATENCY_SAMPLE_PAIRS_MIN && Instant::now() >= end {
             break;
         }
         let client = &mut clients[pair % nodes.len()];
@@ -73,7 +73,7 @@ pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<La
         };
         // In bounded mode the last tokens may arrive too late. A pair with a denied request is discarded.
         if let (Some(limited), Some(unlimited)) = (limited, unlimited)
-            && pair >= WARM_UP_PAIRS
+            && pair >= WARM_UP_REQUEST_PAIRS
         {
             latencies.record(limited, unlimited);
         }
@@ -102,7 +102,7 @@ async fn time_request(
 pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Result<Vec<Duration>> {
     let end = Instant::now() + CONVERGENCE_PROBE_TIME;
     let services = nodes.iter().map(|node| {
-        node.ratelimit
+        node.ratelimit_address
             .as_deref()
             .context("the node does not expose the rate limit service")
     });
@@ -117,28 +117,28 @@ pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Resul
         let next = (index + 1) % clients.len();
         let key = format!("near-{}-{number}", wall_clock().0);
         let window = period.window_at(wall_clock());
-        times.extend(propagation_time(&mut clients, [index, next], &key, window).await);
-        sleep(PROBE_PAUSE).await;
+        times.extend(measure_propagation_time(&mut clients, [index, next], &key, window).await);
+        sleep(CONVERGENCE_SAMPLE_PAUSE).await;
     }
     Ok(times)
 }
 
 /// Returns the time until a hit on node `from` is visible on node `to`; `None` if `window` ends first.
-async fn propagation_time(
+async fn measure_propagation_time(
     clients: &mut [Client],
     [from, to]: [usize; 2],
     key: &str,
     window: Window,
 ) -> Option<Duration> {
     let sent = Instant::now();
-    remaining(&mut clients[from], key, 1).await?;
+    consume_and_get_remaining(&mut clients[from], key, 1).await?;
     loop {
-        let left = remaining(&mut clients[to], key, 0).await?;
+        let left = consume_and_get_remaining(&mut clients[to], key, 0).await?;
         let elapsed = sent.elapsed();
         if !window.contains(wall_clock()) {
             return None;
         }
-        if left < PROBE_LIMIT {
+        if left < CONVERGENCE_PROBE_LIMIT {
             return Some(elapsed);
         }
         if elapsed >= CONVERGENCE_TIMEOUT {
@@ -151,8 +151,8 @@ async fn propagation_time(
 }
 
 /// Counts `hits` for `key` on a node, and returns the remaining hits that the node reports.
-async fn remaining(client: &mut Client, key: &str, hits: u64) -> Option<u64> {
-    let path = format!("/v1/check?rule={PROBE_RULE}&key={key}&hits={hits}");
+async fn consume_and_get_remaining(client: &mut Client, key: &str, hits: u64) -> Option<u64> {
+    let path = format!("/v1/check?rule={CONVERGENCE_PROBE_RULE}&key={key}&hits={hits}");
     let response = client.get(&path).await.ok()?;
     response.json::<serde_json::Value>().ok()?["remaining"].as_u64()
 }
@@ -175,7 +175,7 @@ mod tests {
             };
             latencies.record(millis(limited), millis(unlimited));
         }
-        let added = Percentiles::from_times(&mut latencies.added);
+        let added = Percentiles::from_times(&mut latencies.added_by_limit);
         assert_eq!(added, Some(Percentiles { p50: 2.0, p99: 2.0 }));
     }
 }

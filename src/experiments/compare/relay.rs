@@ -24,7 +24,7 @@ pub(crate) struct Relay {
 
 struct RelayState {
     /// The real gossip address of each node.
-    nodes: Vec<SocketAddr>,
+    node_addresses: Vec<SocketAddr>,
     /// The relay socket that each node advertises.
     sockets: Vec<UdpSocket>,
     loss_rate: f64,
@@ -37,9 +37,9 @@ struct RelayState {
 /// The numbers of datagrams that the relay forwarded, lost, or blocked in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RelayStats {
-    pub(crate) forwarded: u64,
-    pub(crate) lost: u64,
-    pub(crate) blocked: u64,
+    pub(crate) forwarded_datagrams: u64,
+    pub(crate) randomly_dropped: u64,
+    pub(crate) blocked_by_partition: u64,
 }
 
 impl Relay {
@@ -57,14 +57,14 @@ impl Relay {
         let local_addresses = sockets.iter().map(UdpSocket::local_addr);
         let advertised = local_addresses.collect::<Result<_, _>>()?;
         let links = Arc::new(RelayState {
-            nodes,
+            node_addresses: nodes,
             sockets,
             loss_rate: loss,
             is_partitioned: AtomicBool::new(false),
             datagram_counts: Default::default(),
         });
         let mut tasks = JoinSet::new();
-        for (index, seed) in (0..links.nodes.len()).zip(seed..) {
+        for (index, seed) in (0..links.node_addresses.len()).zip(seed..) {
             let links = Arc::clone(&links);
             tasks.spawn(async move { links.forward_to(index, StdRng::seed_from_u64(seed)).await });
         }
@@ -87,9 +87,9 @@ impl Relay {
         let counts = self.state.datagram_counts.each_ref();
         let [forwarded, lost, blocked] = counts.map(|count| count.load(Relaxed));
         RelayStats {
-            forwarded,
-            lost,
-            blocked,
+            forwarded_datagrams: forwarded,
+            randomly_dropped: lost,
+            blocked_by_partition: blocked,
         }
     }
 }
@@ -103,17 +103,17 @@ impl RelayState {
             let Ok((length, from)) = self.sockets[receiver].recv_from(&mut buffer).await else {
                 continue;
             };
-            let Some(sender) = self.nodes.iter().position(|node| *node == from) else {
+            let Some(sender) = self.node_addresses.iter().position(|node| *node == from) else {
                 continue;
             };
-            let half = self.nodes.len().div_ceil(2);
+            let half = self.node_addresses.len().div_ceil(2);
             let is_across = (sender < half) != (receiver < half);
             let counter = if is_across && self.is_partitioned.load(Relaxed) {
                 blocked
             } else if rng.random_bool(self.loss_rate) {
                 lost
             } else {
-                let sent = self.sockets[sender].send_to(&buffer[..length], self.nodes[receiver]);
+                let sent = self.sockets[sender].send_to(&buffer[..length], self.node_addresses[receiver]);
                 // A datagram that the kernel rejects counts as lost.
                 if sent.await.is_ok() { forwarded } else { lost }
             };
@@ -153,9 +153,9 @@ mod tests {
         relay.set_partitioned(false);
         assert!(send_hello(&b, advertised[0], &a).await.is_some());
         let expected = RelayStats {
-            forwarded: 2,
-            lost: 0,
-            blocked: 1,
+            forwarded_datagrams: 2,
+            randomly_dropped: 0,
+            blocked_by_partition: 1,
         };
         assert_eq!(relay.stats(), expected);
     }

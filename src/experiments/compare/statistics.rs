@@ -32,7 +32,7 @@ struct ClientCounts {
     offered: u64,
     admitted: u64,
     /// Requests that an exact limiter would have admitted.
-    exact_admitted: u64,
+    exact_limiter_admitted: u64,
 }
 
 impl AdmissionStats {
@@ -42,11 +42,11 @@ impl AdmissionStats {
         let counted = |one: &&RequestRecord| windows.iter().any(|window| window.start == one.window_start);
         for request_record in exchanges.iter().filter(counted) {
             let count = counts
-                .entry((request_record.window_start, request_record.client))
+                .entry((request_record.window_start, request_record.client_index))
                 .or_default();
             count.offered += 1;
             count.admitted += u64::from(request_record.outcome == RequestOutcome::Admitted);
-            count.exact_admitted = count.offered.min(limit);
+            count.exact_limiter_admitted = count.offered.min(limit);
         }
         Self::sum(counts.into_values())
     }
@@ -54,35 +54,35 @@ impl AdmissionStats {
     /// Counts all `exchanges`, and replays each client's in the order of sending against a copy of `limiter`.
     pub(crate) fn from_replay(exchanges: &[RequestRecord], limiter: &ExactLimiter) -> Self {
         let mut exchanges: Vec<_> = exchanges.iter().collect();
-        exchanges.sort_by_key(|one| (one.client, one.sent_at));
-        let clients = exchanges.chunk_by(|one, next| one.client == next.client);
+        exchanges.sort_by_key(|one| (one.client_index, one.sent_at));
+        let clients = exchanges.chunk_by(|one, next| one.client_index == next.client_index);
         Self::sum(clients.map(|exchanges| {
             let (mut limiter, mut count) = (limiter.clone(), ClientCounts::default());
             for request_record in exchanges {
                 count.offered += 1;
                 count.admitted += u64::from(request_record.outcome == RequestOutcome::Admitted);
-                count.exact_admitted += u64::from(limiter.try_admit(request_record.sent_at));
+                count.exact_limiter_admitted += u64::from(limiter.try_admit(request_record.sent_at));
             }
             count
         }))
     }
 
     /// Returns the requests that an exact limiter admits.
-    pub(crate) fn exact_admitted(&self) -> u64 {
+    pub(crate) fn exact_limiter_admitted(&self) -> u64 {
         self.admitted + self.under_admission - self.over_admission
     }
 
     fn sum(counts: impl Iterator<Item = ClientCounts>) -> Self {
         let mut tally = Self::default();
         for count in counts {
-            let exact = count.exact_admitted;
+            let exact = count.exact_limiter_admitted;
             tally.offered += count.offered;
             tally.admitted += count.admitted;
             tally.over_admission += count.admitted.saturating_sub(exact);
             tally.under_admission += exact.saturating_sub(count.admitted);
             tally.worst_window_ratio = tally.worst_window_ratio.max(ratio(count.admitted, exact));
         }
-        tally.ratio = ratio(tally.admitted, tally.exact_admitted());
+        tally.ratio = ratio(tally.admitted, tally.exact_limiter_admitted());
         tally
     }
 }
@@ -129,8 +129,8 @@ mod tests {
     fn request_record(window: u64, client: u32, outcome: RequestOutcome) -> RequestRecord {
         RequestRecord {
             sent_at: Duration::ZERO,
-            node: 0,
-            client,
+            node_index: 0,
+            client_index: client,
             window_start: UnixMillis(window),
             outcome,
         }

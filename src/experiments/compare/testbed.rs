@@ -8,7 +8,7 @@ use weir_core::SyncMode;
 use super::args::CompareArgs;
 use super::fault;
 use super::plan::ComparedMode;
-use super::probes::{PROBE_LIMIT, PROBE_RULE};
+use super::probes::{CONVERGENCE_PROBE_LIMIT, CONVERGENCE_PROBE_RULE};
 use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::{Cluster, ClusterSetup, GossipPorts, Node, Processes, Upstream};
@@ -18,7 +18,7 @@ use crate::local_cluster::{Cluster, ClusterSetup, GossipPorts, Node, Processes, 
 pub(crate) struct Testbed {
     pub(crate) processes: Processes,
     /// The client-facing address of each node.
-    pub(crate) addresses: Vec<String>,
+    pub(crate) node_addresses: Vec<String>,
     /// The upstream of the measured traffic, or `None` for an external cluster.
     pub(crate) upstream: Option<Upstream>,
     /// The Weir nodes that this command started, if any.
@@ -32,13 +32,13 @@ impl Testbed {
         let mut testbed = Self::default();
         let upstream = Upstream::start(&mut testbed.processes).await?;
         // The latency probes keep the fast upstream.
-        let slow = match args.response_time() {
+        let slow = match args.upstream_response_time() {
             Some(delay) => {
                 Some(Upstream::start_named(&mut testbed.processes, "the slow upstream", delay).await?)
             }
             None => None,
         };
-        let config = config(args, slow.as_ref().unwrap_or(&upstream), &upstream);
+        let config = node_config_yaml(args, slow.as_ref().unwrap_or(&upstream), &upstream);
         match contestant {
             ComparedMode::Mode(mode) => testbed.start_cluster(mode, &[], &config, args).await?,
             ComparedMode::Eventual => {
@@ -56,9 +56,9 @@ impl Testbed {
     }
 
     /// Returns a testbed for nodes that are already running at `targets`.
-    pub(crate) fn external(targets: &[String]) -> Self {
+    pub(crate) fn for_running_cluster(targets: &[String]) -> Self {
         Self {
-            addresses: targets.to_vec(),
+            node_addresses: targets.to_vec(),
             ..Self::default()
         }
     }
@@ -67,7 +67,7 @@ impl Testbed {
     pub(crate) fn process_names(&self) -> Vec<String> {
         match &self.cluster {
             Some(cluster) => cluster.nodes.iter().map(Node::process_name).collect(),
-            None => (1..=self.addresses.len()).map(gateway_name).collect(),
+            None => (1..=self.node_addresses.len()).map(gateway_name).collect(),
         }
     }
 
@@ -80,7 +80,7 @@ impl Testbed {
     ) -> anyhow::Result<()> {
         let mut gossip = GossipPorts::reserve(args.nodes)?;
         let loss = fault::loss_rate(&args.faults);
-        if loss > 0.0 || !fault::partitions(&args.faults).is_empty() {
+        if loss > 0.0 || !fault::partition_intervals(&args.faults).is_empty() {
             let (relay, advertised) = Relay::start(gossip.advertised, loss, args.seed).await?;
             self.relay = Some(relay);
             gossip.advertised = advertised;
@@ -89,12 +89,16 @@ impl Testbed {
         let flags = ["--sync-mode", &mode, "--ratelimit-listen", "127.0.0.1:0"];
 
         let setup = ClusterSetup {
-            config,
-            flags: &[&flags[..], more_flags].concat(),
+            config_yaml: config,
+            extra_node_flags: &[&flags[..], more_flags].concat(),
             gossip_ports: gossip,
         };
         let cluster = Cluster::start(&mut self.processes, setup).await?;
-        self.addresses = cluster.nodes.iter().map(|node| node.listen.clone()).collect();
+        self.node_addresses = cluster
+            .nodes
+            .iter()
+            .map(|node| node.proxy_address.clone())
+            .collect();
         self.cluster = Some(cluster);
         Ok(())
     }
@@ -115,7 +119,7 @@ impl Testbed {
         for number in 1..=args.nodes {
             let name = gateway_name(number.into());
             let address = self.processes.start(&name, &flags, "listening on ").await?;
-            self.addresses.push(address);
+            self.node_addresses.push(address);
         }
         Ok(())
     }
@@ -127,7 +131,7 @@ fn gateway_name(number: usize) -> String {
 
 /// Returns the configuration file of every node. The measured rule applies to all paths except those of the probes, which have
 /// their own routes.
-fn config(args: &CompareArgs, measured: &Upstream, probed: &Upstream) -> String {
+fn node_config_yaml(args: &CompareArgs, measured: &Upstream, probed: &Upstream) -> String {
     let (nodes, limit, by, period) = (args.nodes, args.limit, &args.limit_by, args.traffic_period());
     let (measured, probed) = (&measured.address, &probed.address);
     // With a single upstream, the probes warm up the connections for the measured traffic.
@@ -145,7 +149,7 @@ fn config(args: &CompareArgs, measured: &Upstream, probed: &Upstream) -> String 
          upstreams: [{{name: upstream, targets: [\"http://{probed}\"]}}{more}]\n\
          routes:\n  - {{name: judged, path_prefix: /, upstream: {upstream}}}\n"
     );
-    for name in ["free", "latency", PROBE_RULE] {
+    for name in ["free", "latency", CONVERGENCE_PROBE_RULE] {
         let _ = writeln!(
             yaml,
             "  - {{name: {name}, path_prefix: /{name}, upstream: upstream}}"
@@ -155,7 +159,7 @@ fn config(args: &CompareArgs, measured: &Upstream, probed: &Upstream) -> String 
         yaml,
         "rules:\n  - {{name: judged, route: judged, by: \"{by}\", windows: [{limit}]}}\n  \
          - {{name: latency, route: latency, by: \"header:{CLIENT_HEADER}\", windows: [{limit}]}}\n  \
-         - {{name: {PROBE_RULE}, route: {PROBE_RULE}, by: \"header:{CLIENT_HEADER}\", windows: [{PROBE_LIMIT}/{period}]}}"
+         - {{name: {CONVERGENCE_PROBE_RULE}, route: {CONVERGENCE_PROBE_RULE}, by: \"header:{CLIENT_HEADER}\", windows: [{CONVERGENCE_PROBE_LIMIT}/{period}]}}"
     );
     yaml
 }

@@ -9,14 +9,14 @@ use weir_core::SyncMode;
 use weir_sim::exact;
 
 use super::plan::{ComparedMode, Pattern};
-use crate::compare::args::{CompareArgs, in_flight_max, refill_time};
+use crate::compare::args::{CompareArgs, bucket_refill_time, in_flight_max};
 use crate::compare::{fault, load_generator};
 
 /// The longest supported window. Each run waits for one window to start, or for two in bounded mode.
-const WINDOW_MAX: Duration = Duration::from_secs(60);
+const WINDOW_LENGTH_MAX: Duration = Duration::from_secs(60);
 
 /// The maximum number of requests per run, because their records must fit in memory.
-const REQUESTS_MAX: u64 = 3_000_000;
+const REQUESTS_PER_RUN_MAX: u64 = 3_000_000;
 
 /// The maximum number of requests in flight at a slow upstream. Each needs a connection, and the open file limit is often
 /// 1,024.
@@ -38,7 +38,7 @@ pub(super) fn select_modes(args: &CompareArgs) -> anyhow::Result<(Vec<ComparedMo
     let (mut modes, mut omitted) = (Vec::new(), Vec::new());
     for contestant in &args.modes {
         let check_flags = match contestant {
-            ComparedMode::Mode(mode) => exact::check_mode(args.limit, *mode),
+            ComparedMode::Mode(mode) => exact::check_mode_supports_limit(args.limit, *mode),
             _ => Ok(()),
         };
         match check_flags {
@@ -53,9 +53,9 @@ pub(super) fn select_modes(args: &CompareArgs) -> anyhow::Result<(Vec<ComparedMo
 }
 
 /// Returns a warning for each flag that the other flags make ineffective.
-pub(super) fn ineffective_flags(args: &CompareArgs) -> impl Iterator<Item = &'static str> {
+pub(super) fn ineffective_flag_warnings(args: &CompareArgs) -> impl Iterator<Item = &'static str> {
     let has_loss = fault::loss_rate(&args.faults) > 0.0;
-    let has_network_fault = has_loss || !fault::partitions(&args.faults).is_empty();
+    let has_network_fault = has_loss || !fault::partition_intervals(&args.faults).is_empty();
     let ignores_gossip =
         |mode: &ComparedMode| matches!(mode, ComparedMode::Mode(SyncMode::Local) | ComparedMode::Redis);
     let warnings = [
@@ -77,18 +77,18 @@ pub(super) fn ineffective_flags(args: &CompareArgs) -> impl Iterator<Item = &'st
 }
 
 /// Checks that the limit can be measured with the other flags.
-fn check_limit(args: &CompareArgs) -> anyhow::Result<()> {
-    exact::check_limit(args.limit, args.upstream_delay)?;
+fn check_limit_measurable(args: &CompareArgs) -> anyhow::Result<()> {
+    exact::check_limit_supported(args.limit, args.upstream_delay)?;
     if args.modes.contains(&ComparedMode::Redis) {
-        crate::reference_gateway::check_limit(args.limit)?;
+        crate::reference_gateway::check_limit_supported(args.limit)?;
     }
     let (limit, in_flight) = (args.limit, in_flight_max(args));
     ensure!(
-        args.targets.is_empty() || args.response_time().is_none(),
+        args.targets.is_empty() || args.upstream_response_time().is_none(),
         "`{limit}` is measured at an upstream that this command starts: omit --target"
     );
     ensure!(
-        args.targets.is_empty() || refill_time(limit).is_none_or(|time| time <= WINDOW_MAX),
+        args.targets.is_empty() || bucket_refill_time(limit).is_none_or(|time| time <= WINDOW_LENGTH_MAX),
         "the bucket of `{limit}` refills too slowly, because each run waits until it is full: use one that \
          refills within a minute, or omit --target"
     );
@@ -100,11 +100,11 @@ fn check_limit(args: &CompareArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(super) fn check(args: &CompareArgs) -> anyhow::Result<()> {
-    check_limit(args)?;
+pub(super) fn validate_args(args: &CompareArgs) -> anyhow::Result<()> {
+    check_limit_measurable(args)?;
     let window = args.traffic_period().nominal();
     ensure!(
-        window <= WINDOW_MAX,
+        window <= WINDOW_LENGTH_MAX,
         "the window of `{}` is too long, because each run waits for a new window: use at most one minute, \
          such as `{}/10s`",
         args.limit,
@@ -117,8 +117,8 @@ pub(super) fn check(args: &CompareArgs) -> anyhow::Result<()> {
     );
     let requests = args.duration.as_secs() * u64::from(args.rate);
     ensure!(
-        requests <= REQUESTS_MAX,
-        "too many requests per mode ({requests}): lower --rate or --duration to send at most {REQUESTS_MAX}"
+        requests <= REQUESTS_PER_RUN_MAX,
+        "too many requests per mode ({requests}): lower --rate or --duration to send at most {REQUESTS_PER_RUN_MAX}"
     );
     anyhow::ensure!(
         args.targets.is_empty() || !args.modes.contains(&ComparedMode::Eventual),
@@ -134,12 +134,12 @@ pub(super) fn check(args: &CompareArgs) -> anyhow::Result<()> {
         "the mode `redis` requires a server: add --redis HOST:PORT"
     );
     ensure!(
-        args.clients == 1 || load_generator::separates_clients(&args.limit_by),
+        args.clients == 1 || load_generator::has_per_client_limits(&args.limit_by),
         "{} clients would share one limit when counted by `{}`: remove --clients or change --limit-by",
         args.clients,
         args.limit_by
     );
-    let problem = fault::find_problem(&args.faults, args.nodes, args.duration);
+    let problem = fault::find_validation_error(&args.faults, args.nodes, args.duration);
     ensure!(problem.is_none(), "{}", problem.unwrap_or_default());
     args.report.as_deref().map_or(Ok(()), ensure_writable)
 }
@@ -159,23 +159,23 @@ fn ensure_writable(path: &Path) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
-    fn check_flags(flags: &[&str]) -> anyhow::Result<()> {
-        check(&CompareArgs::from_flags(flags))
+    fn parse_and_validate_flags(flags: &[&str]) -> anyhow::Result<()> {
+        validate_args(&CompareArgs::from_flags(flags))
     }
 
     #[test]
     fn a_page_that_cannot_be_written_is_refused_before_the_run_and_one_that_exists_stays() {
         let directory = tempfile::tempdir().unwrap();
         let at = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
-        check_flags(&["--report", &at("missing/page.html")]).unwrap_err();
-        check_flags(&["--report", &at("")]).unwrap_err();
-        check_flags(&["--report", &at("page.html")]).unwrap();
+        parse_and_validate_flags(&["--report", &at("missing/page.html")]).unwrap_err();
+        parse_and_validate_flags(&["--report", &at("")]).unwrap_err();
+        parse_and_validate_flags(&["--report", &at("page.html")]).unwrap();
         assert!(
             !directory.path().join("page.html").exists(),
             "nothing was compared yet"
         );
         fs::write(at("page.html"), "the last one").unwrap();
-        check_flags(&["--report", &at("page.html")]).unwrap();
+        parse_and_validate_flags(&["--report", &at("page.html")]).unwrap();
         assert_eq!(fs::read_to_string(at("page.html")).unwrap(), "the last one");
     }
 
@@ -186,7 +186,7 @@ mod tests {
             DEFAULT_MODES
         );
         for limit in ["10/hour burst 50", "20 concurrent"] {
-            check_flags(&["--limit", limit]).unwrap();
+            parse_and_validate_flags(&["--limit", limit]).unwrap();
             let (modes, omitted) = select_modes(&CompareArgs::from_flags(&["--limit", limit])).unwrap();
             assert_eq!(modes, DEFAULT_MODES[..2]);
             assert!(omitted[0].contains("partition"), "{omitted:?}");
@@ -205,7 +205,7 @@ mod tests {
             ("--fault partition:1s..2s --modes local", "--modes gossip"),
         ] {
             let count = |flags: &str| {
-                ineffective_flags(&CompareArgs::from_flags(&Vec::from_iter(flags.split(' ')))).count()
+                ineffective_flag_warnings(&CompareArgs::from_flags(&Vec::from_iter(flags.split(' ')))).count()
             };
             assert_eq!(
                 [count(ineffective), count(&format!("{ineffective} {remedy}"))],
@@ -238,7 +238,7 @@ mod tests {
                 .into_iter()
                 .chain(flags.split_whitespace())
                 .collect();
-            let error = check_flags(&flags).unwrap_err().to_string();
+            let error = parse_and_validate_flags(&flags).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
         }
     }
@@ -246,9 +246,9 @@ mod tests {
     #[test]
     fn clients_that_would_share_a_limit_are_refused_and_one_alone_is_not() {
         for by in ["consumer", "method", "credential+route", "all"] {
-            check_flags(&["--limit-by", by, "--clients", "2"]).expect_err(by);
-            check_flags(&["--limit-by", by]).expect(by);
+            parse_and_validate_flags(&["--limit-by", by, "--clients", "2"]).expect_err(by);
+            parse_and_validate_flags(&["--limit-by", by]).expect(by);
         }
-        check_flags(&["--limit-by", "consumer+cookie:id", "--clients", "2"]).unwrap();
+        parse_and_validate_flags(&["--limit-by", "consumer+cookie:id", "--clients", "2"]).unwrap();
     }
 }

@@ -10,7 +10,7 @@ use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::Node;
 
 /// The prefix of Kong's headers for the remaining hits. The window's name follows it.
-const REMAINING_PREFIX: &str = "x-ratelimit-remaining-";
+const REMAINING_HEADER_PREFIX: &str = "x-ratelimit-remaining-";
 
 /// A client with one identity, whose connections are distributed round-robin across the nodes.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(super) struct DemoClient {
     path: String,
     headers: HeaderMap,
     connections: Vec<Client>,
-    next_index: usize,
+    next_connection_index: usize,
 }
 
 /// The status and rate limit headers of one response.
@@ -27,13 +27,13 @@ pub(super) struct NodeResponse {
     /// 200 or 429.
     pub(super) status: StatusCode,
     /// The ID of the node that responded.
-    pub(super) node: String,
+    pub(super) node_id: String,
     /// The start of the window that the request was counted in, in Unix milliseconds.
     pub(super) window_start: String,
     /// The window's name, as in `X-RateLimit-Remaining-Minute`.
     pub(super) window_name: String,
     /// The hits that remain in the window.
-    pub(super) remaining: String,
+    pub(super) remaining_hits: String,
 }
 
 impl DemoClient {
@@ -44,24 +44,24 @@ impl DemoClient {
         path: &str,
         connections: usize,
     ) -> anyhow::Result<Self> {
-        let addresses = nodes.iter().map(|node| &node.listen).cycle();
+        let addresses = nodes.iter().map(|node| &node.proxy_address).cycle();
         Ok(Self {
             path: format!("/{path}"),
             headers: HeaderMap::from_iter([(CLIENT_HEADER, HeaderValue::from_str(identity)?)]),
             connections: clients_for(addresses.take(connections))?,
-            next_index: 0,
+            next_connection_index: 0,
         })
     }
 
     /// Sends one request to the next node in round-robin order, and reads the whole response.
     pub(super) async fn send(&mut self) -> anyhow::Result<NodeResponse> {
-        let index = self.next_index % self.connections.len();
-        self.next_index += 1;
+        let index = self.next_connection_index % self.connections.len();
+        self.next_connection_index += 1;
         fetch(&mut self.connections[index], &self.path, &self.headers).await
     }
 
     /// Opens all connections, then sends one request on each concurrently, and reads all responses.
-    pub(super) async fn burst(mut self) -> anyhow::Result<Vec<NodeResponse>> {
+    pub(super) async fn send_burst(mut self) -> anyhow::Result<Vec<NodeResponse>> {
         for connection in &mut self.connections {
             connection.connect().await?;
         }
@@ -99,15 +99,16 @@ impl NodeResponse {
             anyhow::Ok(value.to_owned())
         };
         let mut header_names = response.headers.keys();
-        let window_name = header_names.find_map(|name| name.as_str().strip_prefix(REMAINING_PREFIX));
-        let window_name = window_name
-            .with_context(|| format!("{status} response is missing the `{REMAINING_PREFIX}…` header"))?;
+        let window_name = header_names.find_map(|name| name.as_str().strip_prefix(REMAINING_HEADER_PREFIX));
+        let window_name = window_name.with_context(|| {
+            format!("{status} response is missing the `{REMAINING_HEADER_PREFIX}…` header")
+        })?;
         Ok(Self {
             status,
-            node: text("x-weir-node")?,
+            node_id: text("x-weir-node")?,
             window_start: text("x-weir-window")?,
             window_name: capitalized(window_name),
-            remaining: text(&format!("{REMAINING_PREFIX}{window_name}"))?,
+            remaining_hits: text(&format!("{REMAINING_HEADER_PREFIX}{window_name}"))?,
         })
     }
 }
@@ -147,11 +148,11 @@ mod tests {
         ];
         let answer = NodeResponse::parse(&response(429, &headers)).unwrap();
         assert_eq!(
-            (answer.node.as_str(), answer.window_start.as_str()),
+            (answer.node_id.as_str(), answer.window_start.as_str()),
             ("b", "1700000040000")
         );
         assert_eq!(
-            (answer.window_name.as_str(), answer.remaining.as_str()),
+            (answer.window_name.as_str(), answer.remaining_hits.as_str()),
             ("Minute", "3")
         );
         assert!(

@@ -10,8 +10,8 @@ use weir_telemetry::clock::wall_clock;
 
 use crate::args::DemoArgs;
 use crate::demo::client::{DemoClient, NodeResponse};
-use crate::demo::report::{ModeResult, Report};
-use crate::demo::scenario::{MODES, Pattern, Scenario, config};
+use crate::demo::report::{ModeResult, ReportPrinter};
+use crate::demo::scenario::{MODES, Pattern, Scenario, node_config_yaml};
 use crate::local_cluster::{
     Cluster, ClusterSetup, GossipPorts, Node, Processes, Upstream, wait_for_interrupt,
 };
@@ -20,10 +20,10 @@ use crate::local_cluster::{
 const DEMO_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The maximum number of requests per mode. They fit into the demo's ten-second window even at several times the usual latency.
-pub(super) const REQUESTS_MAX: u64 = 4_000;
+pub(super) const REQUESTS_PER_MODE_MAX: u64 = 4_000;
 
 /// The maximum number of attempts per scenario. On a stalled machine, an attempt can cross a window boundary and is repeated.
-const ATTEMPTS_MAX: usize = 3;
+const SCENARIO_ATTEMPTS_MAX: usize = 3;
 
 /// Runs the demo until it completes, is interrupted, or loses its terminal.
 ///
@@ -32,7 +32,7 @@ const ATTEMPTS_MAX: usize = 3;
 /// processes have exited when this returns.
 pub async fn run(args: &DemoArgs) -> anyhow::Result<()> {
     let plan = DemoPlan::new(args)?;
-    let mut report = Report::new(io::stdout(), args.json);
+    let mut report = ReportPrinter::new(io::stdout(), args.json);
     let mut processes = Processes::default();
     let outcome = tokio::select! {
         outcome = tokio::time::timeout(DEMO_TIMEOUT, plan.run(&mut processes, &mut report)) => {
@@ -47,7 +47,7 @@ pub async fn run(args: &DemoArgs) -> anyhow::Result<()> {
 /// The cluster size and the scenarios of a demo.
 #[derive(Clone, Debug)]
 pub(super) struct DemoPlan {
-    nodes: u16,
+    node_count: u16,
     /// The scenarios, in the order in which they run.
     scenarios: Vec<Scenario>,
 }
@@ -65,38 +65,43 @@ impl DemoPlan {
             .concat();
         for scenario in &scenarios {
             ensure!(
-                scenario.requests <= REQUESTS_MAX,
+                scenario.request_count <= REQUESTS_PER_MODE_MAX,
                 "a limit of {} on {nodes} nodes requires {} requests per mode, but the demo sends at most \
-                 {REQUESTS_MAX} to finish within {DEMO_TIMEOUT:?}: use a smaller limit",
+                 {REQUESTS_PER_MODE_MAX} to finish within {DEMO_TIMEOUT:?}: use a smaller limit",
                 scenario.limit.limit.hits(),
-                scenario.requests
+                scenario.request_count
             );
             ensure!(
                 scenario.time_budget() <= scenario.limit.period.nominal(),
                 "{} requests may take {:?}, which is longer than the window of `{}`: use a longer window \
                  or a smaller limit",
-                scenario.requests,
+                scenario.request_count,
                 scenario.time_budget(),
                 scenario.limit
             );
         }
-        Ok(Self { nodes, scenarios })
+        Ok(Self {
+            node_count: nodes,
+            scenarios,
+        })
     }
 
-    async fn run(&self, processes: &mut Processes, report: &mut Report<Stdout>) -> anyhow::Result<()> {
+    async fn run(&self, processes: &mut Processes, report: &mut ReportPrinter<Stdout>) -> anyhow::Result<()> {
         let upstream = Upstream::start(processes).await?;
         let setup = ClusterSetup {
-            config: &config(&self.scenarios, &upstream.address, self.nodes),
-            flags: &[],
-            gossip_ports: GossipPorts::reserve(self.nodes)?,
+            config_yaml: &node_config_yaml(&self.scenarios, &upstream.address, self.node_count),
+            extra_node_flags: &[],
+            gossip_ports: GossipPorts::reserve(self.node_count)?,
         };
         let cluster = Cluster::start(processes, setup).await?;
         report.print_cluster(&upstream, &cluster)?;
         let mut runs = Vec::new();
         for scenario in &self.scenarios {
             report.print_intro(scenario)?;
-            let admitted = scenario.run((&upstream, &cluster), processes, report).await?;
-            let run = ModeResult::new(scenario, self.nodes, admitted);
+            let admitted = scenario
+                .run_and_count_admitted((&upstream, &cluster), processes, report)
+                .await?;
+            let run = ModeResult::new(scenario, self.node_count, admitted);
             report.print_result(&run)?;
             runs.push(run);
         }
@@ -107,13 +112,13 @@ impl DemoPlan {
 
 impl Scenario {
     /// Sends all requests within one window, under a new client identity, and returns how many were admitted.
-    async fn run(
+    async fn run_and_count_admitted(
         self,
         (upstream, cluster): (&Upstream, &Cluster),
         processes: &mut Processes,
-        report: &mut Report<Stdout>,
+        report: &mut ReportPrinter<Stdout>,
     ) -> anyhow::Result<u64> {
-        for attempt in 1..=ATTEMPTS_MAX {
+        for attempt in 1..=SCENARIO_ATTEMPTS_MAX {
             if self.mode == SyncMode::Bounded {
                 cluster.wait_for_shares(processes).await?;
             }
@@ -126,9 +131,9 @@ impl Scenario {
             let responses = match self.pattern {
                 Pattern::Sequential => self.send_sequentially(&identity, &cluster.nodes, report).await?,
                 Pattern::Burst => {
-                    let requests = usize::try_from(self.requests)?;
+                    let requests = usize::try_from(self.request_count)?;
                     DemoClient::new(&identity, &cluster.nodes, &self.name(), requests)?
-                        .burst()
+                        .send_burst()
                         .await?
                 }
             };
@@ -147,10 +152,10 @@ impl Scenario {
             return Ok(admitted);
         }
         bail!(
-            "in all {ATTEMPTS_MAX} attempts, the window of `{}` ended before {} requests were sent: use a \
+            "in all {SCENARIO_ATTEMPTS_MAX} attempts, the window of `{}` ended before {} requests were sent: use a \
              longer window",
             self.limit,
-            self.requests
+            self.request_count
         )
     }
 
@@ -158,11 +163,11 @@ impl Scenario {
         self,
         identity: &str,
         nodes: &[Node],
-        report: &mut Report<Stdout>,
+        report: &mut ReportPrinter<Stdout>,
     ) -> anyhow::Result<Vec<NodeResponse>> {
         let mut client = DemoClient::new(identity, nodes, &self.name(), nodes.len())?;
         let mut responses: Vec<NodeResponse> = Vec::new();
-        for number in 1..=self.requests {
+        for number in 1..=self.request_count {
             let response = client.send().await?;
             report.print_response(number, &response)?;
             let same_window = responses
@@ -181,7 +186,7 @@ impl Scenario {
 mod tests {
     use super::*;
 
-    fn plan(nodes: u16, limit: &str) -> anyhow::Result<DemoPlan> {
+    fn build_demo_plan(nodes: u16, limit: &str) -> anyhow::Result<DemoPlan> {
         DemoPlan::new(&DemoArgs {
             nodes,
             limit: limit.parse().unwrap(),
@@ -191,10 +196,13 @@ mod tests {
 
     #[test]
     fn a_limit_that_does_not_fit_into_the_time_or_the_window_is_refused() {
-        assert_eq!(plan(3, "1000/hour").unwrap().scenarios[0].requests, REQUESTS_MAX);
-        assert!(plan(3, "1001/hour").is_err());
-        assert!(plan(3, "5/second").is_ok());
-        assert!(plan(3, "500/second").is_err());
+        assert_eq!(
+            build_demo_plan(3, "1000/hour").unwrap().scenarios[0].request_count,
+            REQUESTS_PER_MODE_MAX
+        );
+        assert!(build_demo_plan(3, "1001/hour").is_err());
+        assert!(build_demo_plan(3, "5/second").is_ok());
+        assert!(build_demo_plan(3, "500/second").is_err());
     }
 
     #[test]
@@ -205,7 +213,7 @@ mod tests {
             "queue 5 for 1m",
             "ban 1m after 5/minute",
         ] {
-            let error = plan(3, limit).unwrap_err().to_string();
+            let error = build_demo_plan(3, limit).unwrap_err().to_string();
             assert!(error.contains("only windows"), "{error}");
         }
     }

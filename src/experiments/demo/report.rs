@@ -42,7 +42,7 @@ impl ModeResult {
             nodes,
             limit,
             window: scenario.limit.period.to_string(),
-            sent: scenario.requests,
+            sent: scenario.request_count,
             admitted,
             ratio: admitted as f64 / limit as f64,
         }
@@ -51,12 +51,12 @@ impl ModeResult {
 
 /// Prints the demo's output as text, or as one JSON document.
 #[derive(Debug)]
-pub(super) struct Report<W> {
+pub(super) struct ReportPrinter<W> {
     out: W,
     is_json: bool,
 }
 
-impl<W: Write> Report<W> {
+impl<W: Write> ReportPrinter<W> {
     pub(super) fn new(out: W, json: bool) -> Self {
         Self { out, is_json: json }
     }
@@ -65,7 +65,7 @@ impl<W: Write> Report<W> {
     pub(super) fn print_cluster(&mut self, upstream: &Upstream, cluster: &Cluster) -> io::Result<()> {
         self.print_line(format_args!("upstream http://{}", upstream.address))?;
         for node in &cluster.nodes {
-            let (id, listen, admin) = (&node.id, &node.listen, &node.admin);
+            let (id, listen, admin) = (&node.id, &node.proxy_address, &node.admin_address);
             self.print_line(format_args!("node {id:<3} http://{listen}, admin http://{admin}"))?;
         }
         self.print_line("\nAll nodes have joined the cluster.")
@@ -107,7 +107,11 @@ impl<W: Write> Report<W> {
             let name = &response.window_name;
             self.print_line(format_args!("   #  node  status  X-RateLimit-Remaining-{name}"))?;
         }
-        let (node, status, remaining) = (&response.node, response.status.as_u16(), &response.remaining);
+        let (node, status, remaining) = (
+            &response.node_id,
+            response.status.as_u16(),
+            &response.remaining_hits,
+        );
         self.print_line(format_args!("{number:>4}  {node:<4}  {status} {remaining:>5}"))
     }
 
@@ -121,7 +125,7 @@ impl<W: Write> Report<W> {
         if self.is_json {
             return writeln!(self.out, "{}", serde_json::json!({ "runs": runs }));
         }
-        writeln!(self.out, "\n{}\n{}", table(runs), conclusion(runs))
+        writeln!(self.out, "\n{}\n{}", result_table(runs), conclusion(runs))
     }
 
     fn print_line(&mut self, text: impl std::fmt::Display) -> io::Result<()> {
@@ -149,7 +153,7 @@ fn conclusion(runs: &[ModeResult]) -> String {
     lines.join("\n")
 }
 
-fn table(runs: &[ModeResult]) -> Table {
+fn result_table(runs: &[ModeResult]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     table.set_header(["requests", "mode", "limit", "sent", "admitted", "ratio"]);
@@ -177,7 +181,7 @@ fn table(runs: &[ModeResult]) -> Table {
 mod tests {
     use super::*;
 
-    fn run() -> ModeResult {
+    fn sample_mode_result() -> ModeResult {
         ModeResult {
             mode: SyncMode::Local,
             pattern: Pattern::Sequential,
@@ -192,13 +196,13 @@ mod tests {
 
     fn render_output(json: bool) -> String {
         let mut out = Vec::new();
-        let mut report = Report::new(&mut out, json);
+        let mut report = ReportPrinter::new(&mut out, json);
         let limit = "5/minute".parse().unwrap();
         let scenario = Scenario::new(SyncMode::Local, Pattern::Sequential, 3, limit);
         report.print_intro(&scenario).unwrap();
         report.print_retry().unwrap();
-        report.print_result(&run()).unwrap();
-        report.print_summary(&[run()]).unwrap();
+        report.print_result(&sample_mode_result()).unwrap();
+        report.print_summary(&[sample_mode_result()]).unwrap();
         String::from_utf8(out).unwrap()
     }
 
@@ -217,14 +221,14 @@ mod tests {
         let burst = ModeResult {
             mode: SyncMode::Gossip,
             ratio: 1.02,
-            ..run()
+            ..sample_mode_result()
         };
         let shared = ModeResult {
             ratio: 1.0,
             ..burst.clone()
         };
         assert_eq!(
-            conclusion(&[run(), burst, shared]),
+            conclusion(&[sample_mode_result(), burst, shared]),
             "With local counters, 3 nodes admitted 3.00 times the limit.\n\
              With shared counters, they admitted at most 1.02 times the limit."
         );

@@ -14,15 +14,15 @@ pub(super) const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, Sync
 /// The longest window whose start the demo waits for.
 const WINDOW_MAX: Duration = Duration::from_secs(10);
 
-/// The upper bound of the limit in a burst scenario. The limit is chosen so that a burst has at most `BURST_REQUESTS` requests,
-/// unless it would fall below `BURST_LIMIT_MIN`, because each request needs its own connection.
-const BURST_LIMIT_MAX: u64 = 100;
-const BURST_LIMIT_MIN: u64 = 10;
-const BURST_REQUESTS: u64 = 400;
+/// The upper bound of the limit in a burst scenario. The limit is chosen so that a burst has at most `REQUESTS_PER_BURST` requests,
+/// unless it would fall below `BURST_SCENARIO_LIMIT_MIN`, because each request needs its own connection.
+const BURST_SCENARIO_LIMIT_MAX: u64 = 100;
+const BURST_SCENARIO_LIMIT_MIN: u64 = 10;
+const REQUESTS_PER_BURST: u64 = 400;
 
 /// The time budget per request. With `BASE_TIME_BUDGET`, it is several times what a scenario needs, and must fit into the rest of a
 /// window.
-const TIME_PER_REQUEST: Duration = Duration::from_millis(2);
+const TIME_BUDGET_PER_REQUEST: Duration = Duration::from_millis(2);
 const BASE_TIME_BUDGET: Duration = Duration::from_millis(200);
 
 /// The timing of a scenario's requests.
@@ -45,7 +45,7 @@ pub(super) struct Scenario {
     /// The limit, for each client.
     pub(super) limit: WindowLimit,
     /// The number of requests to send: (nodes + 1) times the limit, so that even local mode denies some.
-    pub(super) requests: u64,
+    pub(super) request_count: u64,
 }
 
 impl Scenario {
@@ -61,7 +61,8 @@ impl Scenario {
         };
         let limit = match (pattern, mode) {
             (Pattern::Burst, _) => {
-                let hits = (BURST_REQUESTS / copies).clamp(BURST_LIMIT_MIN, BURST_LIMIT_MAX);
+                let hits =
+                    (REQUESTS_PER_BURST / copies).clamp(BURST_SCENARIO_LIMIT_MIN, BURST_SCENARIO_LIMIT_MAX);
                 WindowLimit {
                     limit: Limit::try_new(hits).expect("at least ten"),
                     period: Period::try_every(WINDOW_MAX).expect("ten seconds are a period"),
@@ -77,7 +78,7 @@ impl Scenario {
             mode,
             pattern,
             limit,
-            requests: copies.saturating_mul(limit.limit.hits()),
+            request_count: copies.saturating_mul(limit.limit.hits()),
         }
     }
 
@@ -92,7 +93,7 @@ impl Scenario {
 
     /// Returns the time budget for sending all requests.
     pub(super) fn time_budget(self) -> Duration {
-        BASE_TIME_BUDGET + TIME_PER_REQUEST * u32::try_from(self.requests).unwrap_or(u32::MAX)
+        BASE_TIME_BUDGET + TIME_BUDGET_PER_REQUEST * u32::try_from(self.request_count).unwrap_or(u32::MAX)
     }
 
     /// Returns the time until the next window if too little of the current one remains, and otherwise zero.
@@ -107,7 +108,7 @@ impl Scenario {
 }
 
 /// Returns the configuration file of every node: one route and one rule per scenario, and a single upstream.
-pub(super) fn config(scenarios: &[Scenario], upstream: &str, nodes: u16) -> String {
+pub(super) fn node_config_yaml(scenarios: &[Scenario], upstream: &str, nodes: u16) -> String {
     // The nodes share one clock, so the skew, which delays the first share after a start, can be small. `min_roster` prevents
     // shares until all nodes have joined.
     let mut yaml = format!(
@@ -141,15 +142,15 @@ mod tests {
     #[test]
     fn enough_is_sent_to_see_every_mode_deny() {
         assert_eq!(
-            scenario(SyncMode::Local, Pattern::Sequential, 3, "5/minute").requests,
+            scenario(SyncMode::Local, Pattern::Sequential, 3, "5/minute").request_count,
             20
         );
         assert_eq!(
-            scenario(SyncMode::Local, Pattern::Sequential, 1, "5/minute").requests,
+            scenario(SyncMode::Local, Pattern::Sequential, 1, "5/minute").request_count,
             10
         );
         assert_eq!(
-            scenario(SyncMode::Local, Pattern::Burst, 3, "5/minute").requests,
+            scenario(SyncMode::Local, Pattern::Burst, 3, "5/minute").request_count,
             400
         );
     }
@@ -158,7 +159,11 @@ mod tests {
     fn a_burst_needs_no_more_connections_than_a_process_may_have() {
         for nodes in 1..=50 {
             let burst = scenario(SyncMode::Local, Pattern::Burst, nodes, "5/minute");
-            assert!(burst.requests <= 510, "{nodes} nodes: {}", burst.requests);
+            assert!(
+                burst.request_count <= 510,
+                "{nodes} nodes: {}",
+                burst.request_count
+            );
             assert!(burst.limit.limit.hits() >= 7, "{nodes} nodes: {}", burst.limit);
         }
     }
@@ -191,7 +196,10 @@ mod tests {
         let scenarios = [Pattern::Sequential, Pattern::Burst]
             .map(|pattern| MODES.map(|mode| scenario(mode, pattern, 3, "5/minute")))
             .concat();
-        let yaml = format!("node_id: a\n{}", config(&scenarios, "127.0.0.1:9000", 3));
+        let yaml = format!(
+            "node_id: a\n{}",
+            node_config_yaml(&scenarios, "127.0.0.1:9000", 3)
+        );
         let config = Config::from_yaml("demo.yaml", &yaml).unwrap();
         let modes: Vec<_> = config
             .limits

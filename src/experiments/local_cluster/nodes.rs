@@ -17,7 +17,7 @@ use super::process::Processes;
 
 /// The timeout for all nodes to meet a condition. Gossip needs a few rounds of 100 ms. Shares need the start of the next
 /// ten-second window, or of the one after it on a stalled machine.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(25);
+const CLUSTER_WAIT_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The interval at which a node is polled during a wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -44,20 +44,20 @@ pub(crate) struct Node {
     /// The node ID.
     pub(crate) id: String,
     /// The address of the proxy listener.
-    pub(crate) listen: String,
+    pub(crate) proxy_address: String,
     /// The address of the admin API.
-    pub(crate) admin: String,
+    pub(crate) admin_address: String,
     /// The address of the rate limit service, if it is enabled.
-    pub(crate) ratelimit: Option<String>,
+    pub(crate) ratelimit_address: Option<String>,
 }
 
 /// The settings with which the nodes are started.
 #[derive(Debug)]
 pub(crate) struct ClusterSetup<'a> {
     /// The content of the configuration file that all nodes share.
-    pub(crate) config: &'a str,
+    pub(crate) config_yaml: &'a str,
     /// Additional flags for `weir run`.
-    pub(crate) flags: &'a [&'a str],
+    pub(crate) extra_node_flags: &'a [&'a str],
     /// The gossip port of each node.
     pub(crate) gossip_ports: GossipPorts,
 }
@@ -124,7 +124,7 @@ impl Cluster {
         let GossipPorts { sockets, advertised } = setup.gossip_ports;
         let mut file =
             NamedTempFile::with_suffix(".yaml").context("failed to write the node configuration")?;
-        file.write_all(setup.config.as_bytes())?;
+        file.write_all(setup.config_yaml.as_bytes())?;
         let mut cluster = Self {
             nodes: Vec::new(),
             _config: file,
@@ -132,42 +132,42 @@ impl Cluster {
         for ((index, port), advertise) in (0..).zip(sockets).zip(&advertised) {
             let gossip = [port.local_addr()?, *advertise];
             let mut args = node_args(&node_id(index), gossip, &advertised, cluster._config.path());
-            args.extend(setup.flags.iter().map(|flag| (*flag).to_owned()));
+            args.extend(setup.extra_node_flags.iter().map(|flag| (*flag).to_owned()));
             // The port was reserved until now, so that no other node could bind it.
             drop(port);
             let process = process_name(&node_id(index));
             let line = processes.start(&process, &args, "weir: node ").await?;
-            let node = Node::parse(&line)
+            let node = Node::parse_startup_line(&line)
                 .with_context(|| format!("unexpected startup line from {process}: `{line}`"))?;
             cluster.nodes.push(node);
         }
         let count = cluster.nodes.len();
         let goal = "discover all peers and become ready";
         let is_ready = async |node: &Node| node.is_ready_with_peers(count).await;
-        cluster.wait_for_all(processes, goal, is_ready).await?;
+        cluster.wait_for_all_nodes(processes, goal, is_ready).await?;
         Ok(cluster)
     }
 
     /// Waits until every node has its share of the current windows.
     pub(crate) async fn wait_for_shares(&self, processes: &mut Processes) -> anyhow::Result<()> {
-        self.wait_for_all(processes, "get a share", Node::has_shares)
+        self.wait_for_all_nodes(processes, "get a share", Node::has_shares)
             .await
     }
 
     /// Waits until `condition` is true for every node. `goal` describes it in the timeout error.
-    async fn wait_for_all(
+    async fn wait_for_all_nodes(
         &self,
         processes: &mut Processes,
         goal: &str,
         condition: impl AsyncFn(&Node) -> anyhow::Result<bool>,
     ) -> anyhow::Result<()> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
+        let deadline = Instant::now() + CLUSTER_WAIT_TIMEOUT;
         for node in &self.nodes {
             while !condition(node).await? {
                 processes.check_running()?;
                 if Instant::now() >= deadline {
                     let id = &node.id;
-                    bail!("timed out after {WAIT_TIMEOUT:?} waiting for node {id} to {goal}");
+                    bail!("timed out after {CLUSTER_WAIT_TIMEOUT:?} waiting for node {id} to {goal}");
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -178,7 +178,7 @@ impl Cluster {
 
 impl Node {
     /// Parses a node's startup line, without the prefix `weir: node `.
-    fn parse(line: &str) -> Option<Self> {
+    fn parse_startup_line(line: &str) -> Option<Self> {
         let (id, rest) = line.split_once(" listening on ")?;
         let (listen, rest) = rest.split_once(", admin ")?;
         let (admin, rest) = rest.split_once(", gossip ")?;
@@ -186,9 +186,9 @@ impl Node {
         let ratelimit = ratelimit.and_then(|(_, rest)| rest.split(',').next());
         Some(Self {
             id: id.to_owned(),
-            listen: authority(listen).to_owned(),
-            admin: authority(admin).to_owned(),
-            ratelimit: ratelimit.map(|address| authority(address).to_owned()),
+            proxy_address: authority(listen).to_owned(),
+            admin_address: authority(admin).to_owned(),
+            ratelimit_address: ratelimit.map(|address| authority(address).to_owned()),
         })
     }
 
@@ -198,7 +198,7 @@ impl Node {
     }
 
     async fn is_ready_with_peers(&self, nodes: usize) -> anyhow::Result<bool> {
-        let mut client = Client::new(&self.admin)?;
+        let mut client = Client::new(&self.admin_address)?;
         if client.get("/readyz").await?.status != StatusCode::OK {
             return Ok(false);
         }
@@ -209,7 +209,10 @@ impl Node {
     }
 
     async fn has_shares(&self) -> anyhow::Result<bool> {
-        let view: Value = Client::new(&self.admin)?.get("/v1/roster").await?.json()?;
+        let view: Value = Client::new(&self.admin_address)?
+            .get("/v1/roster")
+            .await?
+            .json()?;
         let shares = view["shares"].as_array().map_or(&[][..], Vec::as_slice);
         Ok(!shares.is_empty() && shares.iter().all(|share| share["members"].is_u64()))
     }
@@ -269,18 +272,21 @@ mod tests {
                     gossip 127.0.0.1:7946, mode gossip";
         let node = Node {
             id: "a".to_owned(),
-            listen: "127.0.0.1:8000".to_owned(),
-            admin: "127.0.0.1:8001".to_owned(),
-            ratelimit: None,
+            proxy_address: "127.0.0.1:8000".to_owned(),
+            admin_address: "127.0.0.1:8001".to_owned(),
+            ratelimit_address: None,
         };
-        assert_eq!(Node::parse(line), Some(node.clone()));
+        assert_eq!(Node::parse_startup_line(line), Some(node.clone()));
         let line = line.replace(", mode", ", ratelimit 127.0.0.1:8081, mode");
         let node = Node {
-            ratelimit: Some("127.0.0.1:8081".to_owned()),
+            ratelimit_address: Some("127.0.0.1:8081".to_owned()),
             ..node
         };
-        assert_eq!(Node::parse(&line), Some(node));
-        assert_eq!(Node::parse("a listening on http://127.0.0.1:8000"), None);
+        assert_eq!(Node::parse_startup_line(&line), Some(node));
+        assert_eq!(
+            Node::parse_startup_line("a listening on http://127.0.0.1:8000"),
+            None
+        );
     }
 
     #[test]

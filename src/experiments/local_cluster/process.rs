@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of output lines retained per child, for error messages.
-const LOG_LINES_MAX: usize = 30;
+const RETAINED_LOG_LINES_MAX: usize = 30;
 
 /// The child processes of a command. They are killed by handle, at the latest on drop.
 #[derive(Debug, Default)]
@@ -86,7 +86,7 @@ impl Processes {
             .spawn()
             .with_context(|| format!("failed to start {name}"))?;
         let log = OutputTail::default();
-        let (sender, lines) = mpsc::channel(LOG_LINES_MAX);
+        let (sender, lines) = mpsc::channel(RETAINED_LOG_LINES_MAX);
         if let Some(stdout) = child.stdout.take() {
             tokio::spawn(capture_output(stdout, Arc::clone(&log), Some(sender)));
         }
@@ -116,7 +116,7 @@ impl Processes {
     ///
     /// # Errors
     /// There is no such child, or it had already exited.
-    pub(crate) async fn crash(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(crate) async fn kill_by_name(&mut self, name: &str) -> anyhow::Result<()> {
         let index = self.children.iter().position(|process| process.name == name);
         let index = index.with_context(|| format!("{name} is not running"))?;
         let Process { mut child, log, .. } = self.children.swap_remove(index);
@@ -177,7 +177,7 @@ async fn capture_output(
             listener = None;
         }
         let mut log = log.lock().expect("no holder of this lock panics");
-        if log.len() == LOG_LINES_MAX {
+        if log.len() == RETAINED_LOG_LINES_MAX {
             log.pop_front();
         }
         log.push_back(line);

@@ -6,10 +6,10 @@ use std::net::IpAddr;
 use weir_admin::TierSelection;
 use weir_auth::Consumer;
 use weir_config::request::path::RequestPath;
-use weir_config::{Config, KnownClient, RuleSelector};
-use weir_core::clients::{has_service_key, parent_rule_name};
+use weir_config::{ClientAttributes, Config, RuleSelector};
+use weir_core::clients::{has_non_client_key, parent_rule_name};
 use weir_core::{
-    CountBy, FormEncoded, Identity, IdentityHasher, KeyHash, KeyPart, MissingPolicy, Rule, Selector,
+    CountBy, FormEncoded, Identity, IdentityHasher, KeyHash, KeyPart, MissingKeyPolicy, Rule, Selector,
 };
 
 /// The separator between the parts of a combined key in its name.
@@ -55,23 +55,23 @@ pub(crate) fn for_each_identity(
 fn normalized(config: &Config, part: &KeyPart, text: &str) -> Option<String> {
     let slashes = config.routing.escaped_slashes;
     Some(match part {
-        KeyPart::Basic(CountBy::Path) => RequestPath::try_new(text, slashes).ok()?.counted().to_owned(),
-        KeyPart::Basic(CountBy::Query(_)) => format!(
+        KeyPart::CountBy(CountBy::Path) => RequestPath::try_new(text, slashes).ok()?.counted().to_owned(),
+        KeyPart::CountBy(CountBy::Query(_)) => format!(
             "q={}",
             text.replace('%', "%25").replace('+', "%2B").replace('&', "%26")
         ),
-        KeyPart::Model => text.to_ascii_lowercase(),
+        KeyPart::LlmModel => text.to_ascii_lowercase(),
         _ => text.to_owned(),
     })
 }
 
 fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str) -> Vec<Identity<'a>> {
     let without = |prefix: &str| text.strip_prefix(prefix).unwrap_or(text);
-    let is_query = matches!(part, KeyPart::Basic(CountBy::Query(_)));
+    let is_query = matches!(part, KeyPart::CountBy(CountBy::Query(_)));
     let address = parse_address(if is_query { without("q=") } else { text });
     let by_address = address.map(|it| rule.prefixes(config.limits.ip_prefixes).identity(it));
-    let KeyPart::Basic(part) = part else {
-        return with_fallback(rule, vec![Identity::Header(text.as_bytes())], by_address, true);
+    let KeyPart::CountBy(part) = part else {
+        return add_fallback_address(rule, vec![Identity::Header(text.as_bytes())], by_address, true);
     };
     let primary = match part {
         CountBy::Ip => return by_address.into_iter().collect(),
@@ -94,17 +94,17 @@ fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str
     };
     let by_address = by_address.filter(|_| part.may_be_missing());
     let is_likely = matches!(part, CountBy::Consumer | CountBy::Claim(_));
-    with_fallback(rule, primary, by_address, is_likely)
+    add_fallback_address(rule, primary, by_address, is_likely)
 }
 
 /// Adds the fallback `address`, by which a request is counted if it lacks the key. It comes first if `is_likely`.
-fn with_fallback<'a>(
+fn add_fallback_address<'a>(
     rule: &Rule,
     mut primary: Vec<Identity<'a>>,
     address: Option<Identity<'a>>,
     is_likely: bool,
 ) -> Vec<Identity<'a>> {
-    if let Some(address) = address.filter(|_| rule.missing != MissingPolicy::Deny) {
+    if let Some(address) = address.filter(|_| rule.missing != MissingKeyPolicy::Deny) {
         primary.insert(if is_likely { 0 } else { primary.len() }, address);
     }
     primary
@@ -122,8 +122,9 @@ fn find_consumer<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
 }
 
 /// Returns the group that the consumer `name` counts as, if `rule` counts only by group.
-pub(crate) fn group_of<'c>(config: &'c Config, rule: &Rule, name: &str) -> Option<&'c str> {
-    let consumer = find_consumer(config, name).filter(|_| rule.count_by.key_parts() == [KeyPart::Group])?;
+pub(crate) fn consumer_group_of<'c>(config: &'c Config, rule: &Rule, name: &str) -> Option<&'c str> {
+    let consumer =
+        find_consumer(config, name).filter(|_| rule.count_by.key_parts() == [KeyPart::ConsumerGroup])?;
     let is_listed = |group: &&String| rule.only.contains(&Selector::Group((*group).clone()));
     let groups = &consumer.groups;
     let listed = groups.iter().find(is_listed);
@@ -136,20 +137,20 @@ fn credentials(consumer: &Consumer) -> impl Iterator<Item = Identity<'_>> {
 }
 
 /// Returns the names of those `keys` that stand for a consumer, credential, group, route or upstream of `config`.
-pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
+pub(crate) fn configured_names_by_key(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
     let rules = config.limits.rules.iter();
     let counted: HashSet<_> = rules.map(|rule| rule.count_by.key_parts()).collect();
     let counts = |part: KeyPart| counted.contains(&vec![part]);
     let of_consumers = |part| if counts(part) { &config.consumers[..] } else { &[] }.iter();
     let names = &config.counter_names;
-    let consumers = of_consumers(KeyPart::Basic(CountBy::Consumer)).map(|it| Identity::Consumer(&it.name));
-    let credentials = of_consumers(KeyPart::Basic(CountBy::Credential)).flat_map(credentials);
-    let groups = of_consumers(KeyPart::Group).flat_map(|it| &it.groups);
+    let consumers = of_consumers(KeyPart::CountBy(CountBy::Consumer)).map(|it| Identity::Consumer(&it.name));
+    let credentials = of_consumers(KeyPart::CountBy(CountBy::Credential)).flat_map(credentials);
+    let groups = of_consumers(KeyPart::ConsumerGroup).flat_map(|it| &it.groups);
     let groups = groups.map(|it| Identity::Header(it.as_bytes()));
     let routes = config.routes.iter();
-    let routes = routes.map(|it| Identity::Route(names.route_key(&it.name)));
+    let routes = routes.map(|it| Identity::Route(names.route_counter_key(&it.name)));
     let upstreams = config.upstreams.iter();
-    let upstreams = upstreams.map(|it| Identity::Upstream(names.upstream_key(&it.name)));
+    let upstreams = upstreams.map(|it| Identity::Upstream(names.upstream_counter_key(&it.name)));
     let all = consumers.chain(credentials).chain(groups);
     let all = all.chain(routes).chain(upstreams).chain([Identity::All]);
     let hasher = IdentityHasher::new(config.identity_key());
@@ -162,13 +163,13 @@ pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> Hash
 /// Returns how the selectors of `rule` and of its tiers treat the client `name`.
 pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelection {
     let parts = rule.count_by.key_parts();
-    let has = |part: CountBy| parts.contains(&KeyPart::Basic(part));
-    let is_shared = has_service_key(rule);
+    let has = |part: CountBy| parts.contains(&KeyPart::CountBy(part));
+    let is_shared = has_non_client_key(rule);
     let by_consumer = has(CountBy::Consumer) || has(CountBy::Credential) || is_shared;
     let mut texts = name.split(KEY_PART_SEPARATOR);
     let address = texts.clone().find_map(|text| text.parse().ok());
     let consumer = by_consumer.then(|| texts.find_map(|text| find_consumer(config, text)));
-    let client = KnownClient {
+    let client = ClientAttributes {
         address: address.filter(|_| has(CountBy::Ip) || is_shared),
         consumer: consumer.flatten(),
     };
@@ -181,11 +182,11 @@ pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelec
     TierSelection {
         tiers: tiers.chain(hidden).collect(),
         is_by_model: (selected.tiers.iter().flat_map(|tier| &tier.only))
-            .any(|it| matches!(it, RuleSelector::Model(_))),
+            .any(|it| matches!(it, RuleSelector::LlmModel(_))),
         rejected_by: selected.rejected_by.map(str::to_owned),
-        is_configured: match parts.as_slice() {
-            [KeyPart::Basic(CountBy::Consumer)] => Some(client.consumer.is_some()),
-            [KeyPart::Group] => {
+        is_client_configured: match parts.as_slice() {
+            [KeyPart::CountBy(CountBy::Consumer)] => Some(client.consumer.is_some()),
+            [KeyPart::ConsumerGroup] => {
                 let mut groups = config.consumers.iter().flat_map(|it| &it.groups);
                 Some(groups.any(|group| group == name))
             }

@@ -20,7 +20,7 @@ use super::node::NodeParts;
 use super::snapshots::save_error;
 
 /// The longest wait until the gossip thread has sent a reset. It normally takes a millisecond.
-const SEND_TIMEOUT: Duration = Duration::from_secs(1);
+const FLUSH_TO_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[async_trait]
 impl ClientAdmin for NodeParts {
@@ -34,9 +34,9 @@ impl ClientAdmin for NodeParts {
         keys
     }
 
-    fn group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash> {
+    fn consumer_group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash> {
         let config = self.config.load();
-        let group = client_names::group_of(&config, rule, name)?;
+        let group = client_names::consumer_group_of(&config, rule, name)?;
         self.candidate_keys(rule, group).first().copied()
     }
 
@@ -46,13 +46,13 @@ impl ClientAdmin for NodeParts {
                 "specify either `client` or `key`, not both".to_owned(),
             )),
             (Some(key), None) => parse_key(key),
-            (None, Some(name)) => self.key_for_name(rule, name),
-            (None, None) => self.key_from_service(rule, None),
+            (None, Some(name)) => self.key_for_client_name(rule, name),
+            (None, None) => self.key_via_ratelimit_service(rule, None),
         }
     }
 
-    fn configured_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
-        client_names::configured_names(&self.config.load_full(), keys)
+    fn configured_client_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
+        client_names::configured_names_by_key(&self.config.load_full(), keys)
     }
 
     fn select_tiers(&self, rule: &Rule, name: &str) -> TierSelection {
@@ -62,34 +62,38 @@ impl ClientAdmin for NodeParts {
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)> {
         let config = self.config.load();
         let configured = config.rule(&rule.name).into_iter();
-        let costs = configured.flat_map(|it| &it.hits_by_route);
+        let costs = configured.flat_map(|it| &it.cost_by_route);
         let costs = costs.map(|(route, hits)| (route.clone(), hits.get().into()));
         costs.collect()
     }
 
-    fn money_rules(&self) -> Vec<String> {
+    fn money_rule_names(&self) -> Vec<String> {
         let config = self.config.load();
         let rules = config.limits.rules.iter().filter(|rule| rule.counts_money());
         rules.map(|rule| rule.name.clone()).collect()
     }
 
-    fn name_warnings(&self) -> Vec<String> {
+    fn missing_name_warnings(&self) -> Vec<String> {
         let status = self.cluster.status();
         let hides_names = status.sealing_key.is_none() && status.peers.iter().any(|peer| peer.live);
         let note = "gossip is not encrypted, so the names and plans of other nodes' clients may be missing: set a gossip key";
         hides_names.then(|| note.to_owned()).into_iter().collect()
     }
 
-    async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness {
+    async fn report_completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness {
         self.find_gaps(rule, windows).await
     }
 
     async fn save_overrides(&self) -> Result<(), AdminError> {
-        self.cluster.save_client_changes().await.map_err(save_error)
+        self.cluster.save_client_overrides().await.map_err(save_error)
     }
 
-    async fn traffic(&self) -> NodeTraffic {
-        let PeerReply { admitted, denied, .. } = self.monitor.answer_survey(SurveyQuery::default()).await;
+    async fn request_counts(&self) -> NodeTraffic {
+        let PeerReply {
+            admitted_request_total: admitted,
+            denied_request_total: denied,
+            ..
+        } = self.monitor.answer_survey(SurveyQuery::default()).await;
         NodeTraffic {
             node_id: self.replica.node.to_string(),
             generation: self.replica.generation.0,
@@ -111,15 +115,15 @@ impl ClientAdmin for NodeParts {
 
 impl NodeParts {
     /// Returns `rule` and, unless it is a tier, its tiers, each with its rule index.
-    fn with_tiers(&self, rule: &Rule) -> Vec<(usize, Rule)> {
+    fn rule_and_its_tiers(&self, rule: &Rule) -> Vec<(usize, Rule)> {
         let rules = self.limiter.rules();
         let is_member = |it: &Rule| it.name == rule.name || parent_rule_name(it) == rule.name;
         let members = rules.iter().filter(|(_, it)| is_member(it));
         members.map(|(index, it)| (index, it.clone())).collect()
     }
 
-    fn key_for_name(&self, rule: &Rule, name: &str) -> Result<KeyHash, AdminError> {
-        let (clients, now, members) = (self.limiter.clients(), self.now(), self.with_tiers(rule));
+    fn key_for_client_name(&self, rule: &Rule, name: &str) -> Result<KeyHash, AdminError> {
+        let (clients, now, members) = (self.limiter.clients(), self.now(), self.rule_and_its_tiers(rule));
         let is_known = |key: &KeyHash| {
             let client = ClientId::new(family_id(rule), *key);
             let has_override = |kind| clients.get(kind, client, now).is_some();
@@ -142,7 +146,7 @@ impl NodeParts {
                 "rule `{}` counts by `{}`: give all parts, joined by ` + `, as `weir limits show` prints them",
                 rule.name, rule.count_by
             ))),
-            ([], None) => self.key_from_service(rule, Some(name)),
+            ([], None) => self.key_via_ratelimit_service(rule, Some(name)),
             _ => {
                 let (name, count) = (name.to_owned(), known.len().max(derived.len()));
                 let error = ClientLookupError::Ambiguous { name, count };
@@ -152,7 +156,7 @@ impl NodeParts {
     }
 
     /// Resolves a client name as the rate limit service does, whose errors explain why a name is invalid.
-    fn key_from_service(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, AdminError> {
+    fn key_via_ratelimit_service(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, AdminError> {
         let clients = ClientLookup {
             limiter: &self.limiter,
             config: &self.config.load(),
@@ -178,7 +182,7 @@ impl NodeParts {
         let (rule_index, rule) = self.find_rule(name)?;
         let key = self.resolve_key(&rule, &request)?;
         let (now, clients) = (self.now(), self.limiter.clients());
-        let members = self.with_tiers(&rule);
+        let members = self.rule_and_its_tiers(&rule);
         let indices = members.iter().map(|it| it.0);
         let counted: Vec<_> = indices.filter(|it| clients.has_usage(*it, key, now)).collect();
         let mut windows = Vec::new();
@@ -206,7 +210,7 @@ impl NodeParts {
             windows = self.limiter.peek(&[charge], now).windows.into_vec();
         }
         self.flush_to_peers().await;
-        weir_telemetry::log::info!(rule = name, client = self.loggable_name(&rule, key), %key, "client counters reset");
+        weir_telemetry::log::info!(rule = name, client = self.loggable_client_name(&rule, key), %key, "client counters reset");
         let view = |window: &WindowState| ResetWindowView {
             period: window.label(),
             window_end: rfc3339(window.window.end),
@@ -228,7 +232,7 @@ impl NodeParts {
         request: ResetRequest,
     ) -> Result<UnbanView, AdminError> {
         let (_, rule) = self.find_rule(name)?;
-        let members = self.with_tiers(&rule);
+        let members = self.rule_and_its_tiers(&rule);
         let mut limits = members.iter().flat_map(|(_, it)| &it.windows);
         if !limits.any(|limit| matches!(limit.kind(), LimitKind::Ban { .. })) {
             let problem = format!(
@@ -247,7 +251,7 @@ impl NodeParts {
         }
         if was_banned {
             self.flush_to_peers().await;
-            weir_telemetry::log::info!(rule = name, client = self.loggable_name(&rule, key), %key, "ban lifted");
+            weir_telemetry::log::info!(rule = name, client = self.loggable_client_name(&rule, key), %key, "ban lifted");
         }
         let mut view = UnbanView::default();
         (view.rule, view.key, view.was_banned) = (name.to_owned(), key.to_string(), was_banned);
@@ -257,10 +261,10 @@ impl NodeParts {
     /// Sends a change to the peers now. They receive it in any case, but waiting lets the caller use any node right away.
     async fn flush_to_peers(&self) {
         self.snapshot_writer.iter().for_each(|keeper| keeper.write_soon());
-        let _ = tokio::time::timeout(SEND_TIMEOUT, self.cluster.flusher().request()).await;
+        let _ = tokio::time::timeout(FLUSH_TO_PEERS_TIMEOUT, self.cluster.flusher().request()).await;
     }
 
-    fn loggable_name(&self, rule: &Rule, key: KeyHash) -> Option<String> {
+    fn loggable_client_name(&self, rule: &Rule, key: KeyHash) -> Option<String> {
         let clients = self.limiter.clients();
         clients.name(key).filter(|_| !clients.counts_credentials(rule))
     }

@@ -1,6 +1,6 @@
 //! Metrics that warn of an overridden sync mode, of clients near their limit, and of unenforced concurrency limits.
 
-use weir_admin::audit::PeakUsage;
+use weir_admin::audit::PeakLimitUsage;
 use weir_telemetry::metrics::{Metric, gauge};
 
 /// The values of these metrics for one scrape.
@@ -8,9 +8,9 @@ pub(crate) struct LimitStats {
     /// Whether the active sync mode was set at runtime and differs from the configured one.
     pub(crate) is_mode_overridden: bool,
     /// The highest usage of any client, for each rule and period.
-    pub(crate) peak_usage: Vec<PeakUsage>,
+    pub(crate) peak_usage: Vec<PeakLimitUsage>,
     /// Live peers whose application or rate limit service uses a rule with a concurrency limit.
-    pub(crate) peers_ignoring_concurrency: u64,
+    pub(crate) peers_ignoring_concurrency_limits: u64,
 }
 
 impl LimitStats {
@@ -27,7 +27,7 @@ impl LimitStats {
             "Highest per-key usage in the last completed window, as a fraction of the limit",
             |it, to| {
                 for fullest in &it.peak_usage {
-                    to.labeled([fullest.rule.as_str(), fullest.period.as_str()], fullest.ratio);
+                    to.emit_labeled([fullest.rule.as_str(), fullest.period.as_str()], fullest.ratio);
                 }
             },
         ),
@@ -35,7 +35,7 @@ impl LimitStats {
             "peers_concurrency_not_enforced",
             &[],
             "Peers whose embedding application or rate limit service uses a rule with a concurrency limit, which it does not enforce",
-            |it, to| to.one(it.peers_ignoring_concurrency),
+            |it, to| to.one(it.peers_ignoring_concurrency_limits),
         ),
     ];
 }

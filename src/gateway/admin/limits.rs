@@ -4,10 +4,10 @@ use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
 use weir_admin::{AdminError, ClientAdmin as _, LimitsChange, Node as _};
 use weir_cluster::{ClusterError, LimitChange, Member};
 use weir_config::{Config, closest_name};
-use weir_core::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
+use weir_core::{MicroDollars, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, WindowLimits};
 
+use super::gossip_unavailable_error;
 use super::node::NodeParts;
-use super::unavailable;
 
 impl NodeParts {
     /// Returns a view of every active rule, and of each runtime override whose rule is not configured on this node.
@@ -17,7 +17,7 @@ impl NodeParts {
         let unconfigured = changes.iter().filter(|(name, change)| {
             change.windows.is_some() && !rules.iter().any(|(_, rule)| rule.name == **name)
         });
-        let unconfigured = unconfigured.map(|(name, change)| self.unconfigured_view(name, Some(change)));
+        let unconfigured = unconfigured.map(|(name, change)| self.unconfigured_rule_view(name, Some(change)));
         let is_listed = |rule: &Rule| !rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX);
         let configured = rules.iter().filter(|(_, rule)| is_listed(rule));
         let active = configured.map(|(_, rule)| self.rule_view(rule));
@@ -25,7 +25,7 @@ impl NodeParts {
     }
 
     /// Returns the view of an override whose rule is not configured on this node. `change` is `None` after its removal.
-    fn unconfigured_view(&self, name: &str, change: Option<&LimitChange>) -> RuleView {
+    fn unconfigured_rule_view(&self, name: &str, change: Option<&LimitChange>) -> RuleView {
         let windows = change.and_then(|change| change.windows.as_ref());
         RuleView {
             name: name.to_owned(),
@@ -37,7 +37,7 @@ impl NodeParts {
             since: change.map(|change| rfc3339(change.at)),
             from: None,
             change: change.map(|change| ChangeView {
-                version: change.count(),
+                version: change.change_count(),
                 by_node: change.by.to_string(),
                 configured: Vec::new(),
             }),
@@ -72,7 +72,7 @@ impl NodeParts {
             since: Some(rfc3339(since)),
             from: pending.and_then(|change| change.from.map(rfc3339)),
             change: set.map(|change| ChangeView {
-                version: change.count(),
+                version: change.change_count(),
                 by_node: change.by.to_string(),
                 configured: configured.map_or_else(Vec::new, |rule| window_strings(&rule.windows)),
             }),
@@ -117,8 +117,8 @@ impl NodeParts {
             Ok((_, rule)) => rule,
             Err(_) if change == LimitsChange::TakeBack && has_override() => {
                 let set = self.cluster.set_limits(name.to_owned(), None).await;
-                set.map_err(unavailable)?;
-                return Ok(self.unconfigured_view(name, None));
+                set.map_err(gossip_unavailable_error)?;
+                return Ok(self.unconfigured_rule_view(name, None));
             }
             Err(not_found) => return Err(not_found),
         };
@@ -127,28 +127,32 @@ impl NodeParts {
         match set.await {
             Ok(()) => self.find_rule(name).map(|(_, rule)| self.rule_view(&rule)),
             Err(error @ ClusterError::NotChanged(_)) => Err(AdminError::Conflict(error.to_string())),
-            Err(error) => Err(unavailable(error)),
+            Err(error) => Err(gossip_unavailable_error(error)),
         }
     }
 
     /// Returns the windows of `rule` after `change`, or `None` if it restores the configured ones.
-    fn override_windows(&self, rule: &Rule, change: LimitsChange) -> Result<Option<Windows>, AdminError> {
-        let counts_money = self.money_rules().contains(&rule.name);
+    fn override_windows(
+        &self,
+        rule: &Rule,
+        change: LimitsChange,
+    ) -> Result<Option<WindowLimits>, AdminError> {
+        let counts_money = self.money_rule_names().contains(&rule.name);
         let in_hits = |texts: &[String]| {
-            let texts = texts.iter().map(|text| Money::to_hits(text, counts_money));
+            let texts = texts.iter().map(|text| MicroDollars::to_hits(text, counts_money));
             texts.collect::<Result<Vec<_>, _>>().map_err(invalid_request)
         };
         Ok(match change {
             LimitsChange::TakeBack => None,
             LimitsChange::Replace(windows) => Some(self.validate_windows(rule, &in_hits(&windows)?)?),
             LimitsChange::Amend(windows) => {
-                Some(self.validate_windows(rule, &amend_windows(rule, in_hits(&windows)?)?)?)
+                Some(self.validate_windows(rule, &merge_window_limits(rule, in_hits(&windows)?)?)?)
             }
         })
     }
 
     /// Returns the windows that the rule `name` would have after `change`.
-    pub(crate) fn changed_windows(
+    pub(crate) fn windows_after_change(
         &self,
         name: &str,
         change: LimitsChange,
@@ -160,7 +164,7 @@ impl NodeParts {
         Ok(windows.into_iter().collect())
     }
 
-    fn validate_windows(&self, rule: &Rule, windows: &[String]) -> Result<Windows, AdminError> {
+    fn validate_windows(&self, rule: &Rule, windows: &[String]) -> Result<WindowLimits, AdminError> {
         let config = self.config.load();
         let checked =
             config.check_limit_change(rule, windows, &self.limiter.live_windows(), self.limiter.mode());
@@ -168,7 +172,7 @@ impl NodeParts {
     }
 
     /// Returns the number of rules with a runtime override.
-    pub(crate) fn changed_rule_count(&self) -> u64 {
+    pub(crate) fn overridden_rule_count(&self) -> u64 {
         let changes = self.cluster.limit_changes();
         let changed = changes.iter().filter(|(_, change)| change.windows.is_some());
         changed.count() as u64
@@ -176,14 +180,14 @@ impl NodeParts {
 
     /// Returns the rules with a runtime override, as a JSON array.
     pub(crate) fn overrides_json(&self) -> serde_json::Value {
-        let views = self.changed_rule_views();
+        let views = self.overridden_rule_views();
         views.map(|rule| serde_json::json!(rule)).collect()
     }
 
     /// Returns a view of each rule with a runtime override.
-    pub(crate) fn changed_rule_views(&self) -> impl Iterator<Item = RuleView> {
+    pub(crate) fn overridden_rule_views(&self) -> impl Iterator<Item = RuleView> {
         // Building a view scans all members, and there may be thousands of rules.
-        let views = (self.changed_rule_count() > 0).then(|| self.rule_views());
+        let views = (self.overridden_rule_count() > 0).then(|| self.rule_views());
         views.into_iter().flatten().filter(|rule| rule.change.is_some())
     }
 }
@@ -201,7 +205,7 @@ fn peers_without_change(members: &[Member], rule: &str, change: &LimitChange) ->
 
 /// Returns the limits of `rule`, with `windows` merged in. Each replaces the limit of the same kind and, for windows, the same
 /// length.
-fn amend_windows(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, AdminError> {
+fn merge_window_limits(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, AdminError> {
     let mut merged = window_strings(&rule.windows);
     for text in windows {
         let window: WindowLimit = text.parse().map_err(invalid_request)?;
@@ -217,6 +221,6 @@ fn invalid_request(error: impl std::fmt::Display) -> AdminError {
     AdminError::Invalid(error.to_string())
 }
 
-fn window_strings(windows: &Windows) -> Vec<String> {
+fn window_strings(windows: &WindowLimits) -> Vec<String> {
     windows.iter().map(ToString::to_string).collect()
 }

@@ -14,7 +14,7 @@ use weir_proxy::{
 };
 use weir_ratelimit_service::{Api, CallOutcome, RatelimitSnapshot};
 
-pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
+pub(super) fn add_proxy_metrics(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     metrics.routes = proxy.routes.iter().map(route_metrics).collect();
     metrics.requests_refused = labeled(RefusalReason::ALL.map(RefusalReason::label), proxy.refused);
     metrics.upstreams = proxy.upstreams.iter().map(upstream_metrics).collect();
@@ -42,7 +42,7 @@ pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
 }
 
 /// Adds the metrics of the rate limit service. Its waits are added to the proxy's.
-pub(super) fn read_service(metrics: &mut Metrics, service: &RatelimitSnapshot) {
+pub(super) fn add_ratelimit_service_metrics(metrics: &mut Metrics, service: &RatelimitSnapshot) {
     for (api, counts) in Api::ALL.into_iter().zip(service.requests) {
         let outcomes = CallOutcome::ALL.map(CallOutcome::label).into_iter().zip(counts);
         let stats = |(outcome, count)| (api.label(), outcome, count);
@@ -130,7 +130,7 @@ fn upstream_metrics(stats: &UpstreamStats) -> metrics::UpstreamStats {
     }
 }
 
-pub(super) fn read_cluster(metrics: &mut Metrics, status: &ClusterStatus) {
+pub(super) fn add_cluster_metrics(metrics: &mut Metrics, status: &ClusterStatus) {
     let discovery = &status.discovery;
     let failing = |name: &DnsNameStatus| (name.name.clone(), name.error.is_some());
     metrics.discovery = DiscoveryStats {

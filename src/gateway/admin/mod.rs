@@ -20,6 +20,6 @@ pub(crate) mod snapshots;
 mod usage_reports;
 
 /// Returns the response to a command that the gossip thread could not run.
-fn unavailable(error: impl std::fmt::Display) -> weir_admin::AdminError {
+fn gossip_unavailable_error(error: impl std::fmt::Display) -> weir_admin::AdminError {
     weir_admin::AdminError::Unavailable(error.to_string())
 }

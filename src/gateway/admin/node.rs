@@ -9,7 +9,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
-use weir_admin::metrics::{Metrics, Scrape};
+use weir_admin::metrics::{Metrics, ScrapeEncoder};
 use weir_admin::status::StatusInputs;
 use weir_admin::views::{
     DnsNameView, ForgetView, ModeView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
@@ -24,7 +24,7 @@ use weir_core::gossip::AuditReport;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
 use weir_core::{SyncMode, UnixMillis, WindowLimit};
-use weir_node::memory::deferred_drop::DeferredArc;
+use weir_node::memory::deferred_drop::DeferredDropArc;
 use weir_node::peers::{self, incarnation};
 use weir_node::{CapacityStats, LeaseStats, Monitor};
 use weir_proxy::ProxyMetrics;
@@ -32,20 +32,20 @@ use weir_ratelimit_service::RatelimitMetrics;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
 
+use super::gossip_unavailable_error;
 use super::limit_metrics::LimitStats;
-use super::metrics::{read_cluster, read_proxy, read_rules, read_service};
-use super::occupancy_metrics::Occupancy;
-use super::unavailable;
+use super::metrics::{add_cluster_metrics, add_proxy_metrics, add_ratelimit_service_metrics, read_rules};
+use super::occupancy_metrics::OccupancyGauges;
 use crate::config::reload_stats::ReloadStats;
 use crate::kubernetes::KubernetesStatus;
-use crate::signing_keys::SigningKeyWait;
+use crate::signing_keys::SigningKeyReadinessGate;
 
 /// The interval at which a change of readiness is published.
-const READINESS_INTERVAL: Duration = Duration::from_secs(1);
+const READINESS_PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Handles to the parts of a running node, for the admin API.
 pub(crate) struct NodeParts {
-    pub(crate) config: Arc<ArcSwap<DeferredArc<Config>>>,
+    pub(crate) config: Arc<ArcSwap<DeferredDropArc<Config>>>,
     pub(crate) reload_stats: Arc<ReloadStats>,
     pub(crate) replica: ReplicaId,
     pub(crate) limiter: Arc<Limiter>,
@@ -56,9 +56,9 @@ pub(crate) struct NodeParts {
     pub(crate) is_closed: AtomicBool,
     pub(crate) snapshot_writer: Option<Arc<SnapshotWriter>>,
     pub(crate) kubernetes: Option<KubernetesStatus>,
-    pub(crate) occupancy: Arc<Occupancy>,
+    pub(crate) occupancy_gauges: Arc<OccupancyGauges>,
     pub(crate) monitor: Arc<Monitor>,
-    pub(crate) signing_key_wait: SigningKeyWait,
+    pub(crate) signing_key_wait: SigningKeyReadinessGate,
 }
 
 #[async_trait]
@@ -86,7 +86,7 @@ impl Node for NodeParts {
         let status = self.cluster.status();
         PeersView {
             this: self.self_view(&status),
-            peers: peers::views(&self.replica, &self.cluster.members(), &status),
+            peers: peers::peer_views(&self.replica, &self.cluster.members(), &status),
             names: status.discovery.names.iter().map(dns_name_view).collect(),
         }
     }
@@ -100,7 +100,7 @@ impl Node for NodeParts {
             mode_configured: (self.cluster.mode().version > 0).then_some(self.config.load().sync.mode),
             missing: missing.chain([(this.clone(), self.missing())]).collect(),
             departed: peers::departed(&self.cluster.members()),
-            changed_rules: self.changed_rule_views().collect(),
+            changed_rules: self.overridden_rule_views().collect(),
             metrics: self.metrics(),
             ..StatusInputs::default()
         };
@@ -156,38 +156,39 @@ impl Node for NodeParts {
             peer_silences_ms: silences.collect(),
             peer_unacknowledged: unacknowledged.collect(),
             config_mismatches: live.iter().filter(|peer| !peer.config_matches).count() as u64,
-            config_reloads: self.reload_stats.by_outcome(),
+            config_reloads: self.reload_stats.counts_by_outcome(),
             config_is_refused: self.reload_stats.last_error.load().is_some(),
             client_resets: u64::from(self.limiter.counters().live_resets()),
-            limits_changed: self.changed_rule_count(),
+            limits_changed: self.overridden_rule_count(),
             snapshots: self.snapshot_writer.as_ref().map(|writer| writer.stats()),
             ..Metrics::default()
         };
-        read_proxy(&mut metrics, &self.proxy_metrics.snapshot());
+        add_proxy_metrics(&mut metrics, &self.proxy_metrics.snapshot());
         read_rules(&mut metrics, self.monitor.rule_stats(), &self.limiter);
         if let Some(service) = &self.ratelimit_metrics {
-            read_service(&mut metrics, &service.snapshot());
+            add_ratelimit_service_metrics(&mut metrics, &service.snapshot());
         }
-        read_cluster(&mut metrics, &status);
-        metrics.audited = weir_admin::audit::window_samples(&status.audit, &self.limiter);
-        metrics.audited_excess = weir_admin::audit::excess_samples(&status.audit, &self.limiter);
+        add_cluster_metrics(&mut metrics, &status);
+        metrics.audited = weir_admin::audit::window_metric_samples(&status.audit, &self.limiter);
+        metrics.audited_excess =
+            weir_admin::audit::over_admission_metric_samples(&status.audit, &self.limiter);
         metrics
     }
 
-    fn add_metrics(&self, scrape: &mut Scrape<'_>) -> fmt::Result {
+    fn add_metrics(&self, scrape: &mut ScrapeEncoder<'_>) -> fmt::Result {
         let set = self.cluster.mode();
         let published = self.monitor.peer_problems().into_values().flatten();
         let unenforced =
             published.filter(|problem| matches!(problem, Problem::ConcurrencyNotEnforced { .. }));
         let stats = LimitStats {
-            peers_ignoring_concurrency: unenforced.count() as u64,
+            peers_ignoring_concurrency_limits: unenforced.count() as u64,
             is_mode_overridden: set.version > 0 && set.mode != self.config.load().sync.mode,
-            peak_usage: weir_admin::audit::peak_usage(&self.cluster.status().audit, &self.limiter),
+            peak_usage: weir_admin::audit::peak_limit_usage(&self.cluster.status().audit, &self.limiter),
         };
         scrape.add(Monitor::METRICS, &self.monitor)?;
         scrape.add(LimitStats::METRICS, &stats)?;
         scrape.add(LeaseStats::METRICS, &self.monitor.lease_stats())?;
-        scrape.add(Occupancy::METRICS, &self.occupancy)?;
+        scrape.add(OccupancyGauges::METRICS, &self.occupancy_gauges)?;
         scrape.add(CapacityStats::METRICS, &self.monitor.capacity_stats())?;
         scrape.add(ProxyMetrics::METRICS, &self.proxy_metrics)?;
         if let Some(service) = &self.ratelimit_metrics {
@@ -207,11 +208,11 @@ impl Node for NodeParts {
     async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, AdminError> {
         let config = self.config.load();
         let live = || config.override_conflict(&self.limiter.live_windows(), mode);
-        if let Some(conflict) = config.mode_conflict(mode).or_else(live) {
+        if let Some(conflict) = config.describe_sync_mode_conflict(mode).or_else(live) {
             return Err(AdminError::Conflict(conflict));
         }
         let set = self.cluster.set_mode(mode).await;
-        set.map(mode_view).map_err(unavailable)
+        set.map(mode_view).map_err(gossip_unavailable_error)
     }
 
     fn rules(&self) -> Vec<RuleView> {
@@ -234,7 +235,7 @@ impl Node for NodeParts {
     }
 
     fn windows_after(&self, rule: &str, change: LimitsChange) -> Result<Vec<WindowLimit>, AdminError> {
-        self.changed_windows(rule, change)
+        self.windows_after_change(rule, change)
     }
 
     async fn reset(&self, rule: &str, request: ResetRequest) -> Result<ResetView, AdminError> {
@@ -247,7 +248,7 @@ impl Node for NodeParts {
 
     async fn roster(&self) -> Result<RosterView, String> {
         let status = self.cluster.roster().await.map_err(|error| error.to_string())?;
-        Ok(super::roster::view(&status))
+        Ok(super::roster::roster_view(&status))
     }
 
     async fn forget(&self, node: NodeId) -> Result<ForgetView, AdminError> {
@@ -260,7 +261,7 @@ impl NodeParts {
     fn unready_reasons(&self) -> [Option<&'static str>; 4] {
         let joining = !self.cluster.ready();
         let superseded = self.cluster.superseded();
-        let lacks_rules = !self.has_rules();
+        let lacks_rules = !self.has_received_rules();
         let (proxy, cluster) = (&self.proxy_metrics, &self.cluster);
         let lacks_keys =
             !joining && !lacks_rules && self.signing_key_wait.must_wait(proxy, cluster, &self.monitor);
@@ -313,7 +314,7 @@ fn mode_view(set: ModeVersion) -> ModeView {
 /// Publishes this node's readiness to its peers until the future is dropped.
 pub(crate) async fn publish_readiness(node: Arc<NodeParts>) {
     let mut published = None;
-    let mut ticks = tokio::time::interval(READINESS_INTERVAL);
+    let mut ticks = tokio::time::interval(READINESS_PUBLISH_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;

@@ -15,7 +15,7 @@ use weir_telemetry::metrics::{Metric, gauge};
 /// The shortest pause between two scans.
 const SCAN_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause is this many times as long as the scan, which limits scanning to 2% of a core.
-const SCAN_PAUSE_FACTOR: u32 = 50;
+const PAUSE_TO_SCAN_TIME_RATIO: u32 = 50;
 /// The longest pause between two scans, which bounds the effect of a clock step or a suspended process.
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(60);
 
@@ -24,39 +24,39 @@ type RuleCounts = Vec<(String, u64)>;
 
 /// The used concurrency slots, queued requests and active bans per rule, as of the last scans.
 #[derive(Default)]
-pub(crate) struct Occupancy {
-    slots: ArcSwap<RuleCounts>,
-    queued: ArcSwap<RuleCounts>,
-    bans: ArcSwap<RuleCounts>,
+pub(crate) struct OccupancyGauges {
+    used_concurrency_slots: ArcSwap<RuleCounts>,
+    queued_requests: ArcSwap<RuleCounts>,
+    active_bans: ArcSwap<RuleCounts>,
 }
 
-impl Occupancy {
+impl OccupancyGauges {
     pub(crate) const METRICS: &'static [Metric<Self>] = &[
         gauge(
             "concurrency_slots_used",
             &["rule"],
             "Concurrency slots held by requests on this node, over all keys (sampled)",
-            |it, to| to.each(it.slots.load().as_slice()),
+            |it, to| to.emit_per_label(it.used_concurrency_slots.load().as_slice()),
         ),
         gauge(
             "queue_requests",
             &["rule"],
             "Requests waiting in a rule's queue on this node, over all keys (sampled)",
-            |it, to| to.each(it.queued.load().as_slice()),
+            |it, to| to.emit_per_label(it.queued_requests.load().as_slice()),
         ),
         gauge(
             "bans_active",
             &["rule"],
             "Active bans known to this node, whichever node issued them (sampled)",
-            |it, to| to.each(it.bans.load().as_slice()),
+            |it, to| to.emit_per_label(it.active_bans.load().as_slice()),
         ),
     ];
 
     /// Updates the counts periodically until the future is dropped.
-    pub(crate) async fn sample(self: Arc<Self>, limiter: Arc<Limiter>) {
+    pub(crate) async fn sample_periodically(self: Arc<Self>, limiter: Arc<Limiter>) {
         // Two separate scans, so that a large counter table does not delay the request counts.
         tokio::join!(
-            self.scan_periodically(&limiter, |it, limiter, _| it.count_requests(limiter)),
+            self.scan_periodically(&limiter, |it, limiter, _| it.count_slots_and_queued(limiter)),
             self.scan_periodically(&limiter, Self::count_bans),
         );
     }
@@ -74,12 +74,12 @@ impl Occupancy {
                 wall_clock().since(started)
             });
             let time = scanned.await.unwrap_or(SCAN_PAUSE_MAX);
-            let pause = time.saturating_mul(SCAN_PAUSE_FACTOR);
+            let pause = time.saturating_mul(PAUSE_TO_SCAN_TIME_RATIO);
             tokio::time::sleep(pause.clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX)).await;
         }
     }
 
-    fn count_requests(&self, limiter: &Limiter) {
+    fn count_slots_and_queued(&self, limiter: &Limiter) {
         let mut slots = zero_counts(limiter, |kind| kind == LimitKind::Concurrency);
         let mut queued = zero_counts(limiter, |kind| kind == LimitKind::Queue);
         if !slots.is_empty() || !queued.is_empty() {
@@ -88,8 +88,8 @@ impl Occupancy {
                 queued.entry(load.rule).and_modify(|(_, sum)| *sum += load.queued);
             }
         }
-        self.slots.store(sorted_by_name(slots));
-        self.queued.store(sorted_by_name(queued));
+        self.used_concurrency_slots.store(sorted_by_name(slots));
+        self.queued_requests.store(sorted_by_name(queued));
     }
 
     fn count_bans(&self, limiter: &Limiter, now: UnixMillis) {
@@ -97,7 +97,7 @@ impl Occupancy {
         for ban in limiter.bans(now) {
             bans.entry(ban.rule).and_modify(|(_, sum)| *sum += 1);
         }
-        self.bans.store(sorted_by_name(bans));
+        self.active_bans.store(sorted_by_name(bans));
     }
 }
 

@@ -7,7 +7,7 @@ use weir_core::bounded::{EscrowStatus, ForgetError, HandoffStatus, MemberStatus,
 use weir_core::replica::{NodeId, ReplicaId};
 
 /// Returns the response to `GET /v1/roster`.
-pub(crate) fn view(status: &EscrowStatus) -> RosterView {
+pub(crate) fn roster_view(status: &EscrowStatus) -> RosterView {
     RosterView {
         bounded: status.involved,
         members: status.members.iter().map(member_view).collect(),
@@ -27,7 +27,7 @@ pub(crate) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<Forg
             "{reason}; `weir roster` lists the current members"
         ))),
         Err(ClusterError::NotForgotten(reason)) => Err(AdminError::Conflict(reason.to_string())),
-        Err(error) => Err(super::unavailable(error)),
+        Err(error) => Err(super::gossip_unavailable_error(error)),
     }
 }
 

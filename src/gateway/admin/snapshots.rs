@@ -34,8 +34,8 @@ impl SnapshotTask {
     }
 
     /// Writes the final snapshot. Call it after counting has stopped, while the gossip thread still runs.
-    pub(crate) async fn stop(self) {
-        let last = self.writer.save(wall_clock(), true);
+    pub(crate) async fn stop_with_final_snapshot(self) {
+        let last = self.writer.write_and_record_result(wall_clock(), true);
         if tokio::time::timeout(FINAL_SNAPSHOT_TIMEOUT, last).await.is_err() {
             weir_telemetry::log::warn!("the final snapshot timed out; keeping the previous snapshot");
         }
@@ -56,7 +56,7 @@ impl NodeParts {
             return Ok(());
         };
         // The write must finish even if the caller disconnects.
-        let saved = tokio::spawn(async move { writer.save(wall_clock(), false).await });
+        let saved = tokio::spawn(async move { writer.write_and_record_result(wall_clock(), false).await });
         saved.await.map_err(save_error)?.map_err(save_error)
     }
 }

@@ -20,13 +20,15 @@ const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl NodeParts {
     /// Returns whether the rules from Kubernetes have arrived, if any are expected.
-    pub(crate) fn has_rules(&self) -> bool {
-        self.kubernetes.as_ref().is_none_or(KubernetesStatus::is_applied)
+    pub(crate) fn has_received_rules(&self) -> bool {
+        self.kubernetes
+            .as_ref()
+            .is_none_or(KubernetesStatus::has_applied_translation)
     }
 
-    /// Waits until [`NodeParts::has_rules`].
+    /// Waits until [`NodeParts::has_received_rules`].
     pub(crate) async fn wait_for_rules(&self) {
-        while !self.has_rules() {
+        while !self.has_received_rules() {
             tokio::time::sleep(STARTUP_POLL_INTERVAL).await;
         }
     }
@@ -36,7 +38,7 @@ impl NodeParts {
         self.wait_for_rules().await;
         self.limiter.counters().keep_ended(None);
         let _ = self.cluster.wait_ready().await;
-        while self.update_history(false).await.is_some() {
+        while self.exchange_usage_history(false).await.is_some() {
             tokio::time::sleep(UPDATE_INTERVAL).await;
         }
     }
@@ -49,15 +51,15 @@ impl NodeParts {
             let periods = clients.reported_periods(rule).into_iter();
             periods.map(move |period| meter_id(rule, period))
         });
-        if self.has_rules() {
-            self.cluster.set_meters(meters.collect());
+        if self.has_received_rules() {
+            self.cluster.set_usage_meters(meters.collect());
         }
     }
 
     /// Waits for the peers' counts, and returns the reasons why the counts of `rule` in `windows` may be incomplete.
     pub(crate) async fn find_gaps(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness {
         let mut gaps = Vec::new();
-        match self.update_history(true).await {
+        match self.exchange_usage_history(true).await {
             None => gaps.push("this node is starting or stopping, and may lack the counts of its peers".to_owned()),
             Some(peers) if peers.is_empty() => {}
             Some(peers) => gaps.push(format!(
@@ -75,7 +77,7 @@ impl NodeParts {
         let describe = |problem: Problem| problem.finding("this node").problem;
         gaps.extend(self.monitor.problems().into_iter().filter(is_split).map(describe));
         let by_window = windows.iter().flat_map(|&(period, window)| {
-            let recorded = self.cluster.gaps(&meter_id(rule, period), window);
+            let recorded = self.cluster.usage_gap_reasons(&meter_id(rule, period), window);
             gaps.iter().cloned().chain(recorded).map(move |gap| (period, gap))
         });
         let gaps = by_window.collect();
@@ -86,12 +88,12 @@ impl NodeParts {
 
     /// Exchanges the history with the peers. Returns those whose counts have not arrived, or `None` if this node is not a full
     /// member.
-    async fn update_history(&self, for_report: bool) -> Option<Vec<ReplicaId>> {
-        if !self.cluster.ready() || !self.has_rules() {
+    async fn exchange_usage_history(&self, for_report: bool) -> Option<Vec<ReplicaId>> {
+        if !self.cluster.ready() || !self.has_received_rules() {
             return None;
         }
         self.record_meter_ids();
-        self.cluster.exchange_history(for_report).await.ok()
+        self.cluster.exchange_coverage_history(for_report).await.ok()
     }
 }
 

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use weir_config::Config;
-use weir_node::memory::deferred_drop::DeferredArc;
+use weir_node::memory::deferred_drop::DeferredDropArc;
 
 /// The active configuration, with the bound addresses instead of the configured ones.
-pub(crate) type BoundConfig = DeferredArc<Config>;
+pub(crate) type ConfigWithBoundAddresses = DeferredDropArc<Config>;
 
 /// The addresses that a node has bound. For a configured port 0, they have the port that the system chose.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Addresses {
+pub struct BoundAddresses {
     /// The proxy listeners, in configuration order. A reload can change them.
     pub listen: Vec<SocketAddr>,
     /// The address of the admin API.
@@ -22,10 +22,10 @@ pub struct Addresses {
     pub ratelimit: Option<SocketAddr>,
 }
 
-impl Addresses {
+impl BoundAddresses {
     /// Returns `config` with the bound addresses instead of the configured ones. Clones it only if they differ, because it may
     /// have thousands of upstreams.
-    pub(crate) fn apply_to(&self, config: &Arc<Config>) -> BoundConfig {
+    pub(crate) fn apply_to(&self, config: &Arc<Config>) -> ConfigWithBoundAddresses {
         let configured = config.listen.iter().map(|listener| &listener.address);
         if configured.eq(&self.listen)
             && (config.admin.listen, config.ratelimit.listen) == (self.admin, self.ratelimit)

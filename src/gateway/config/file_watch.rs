@@ -49,9 +49,9 @@ fn digest(path: &Path) -> io::Result<[u8; 32]> {
 /// Detects changes in a set of files by comparing their digests.
 pub(crate) struct FileWatcher {
     /// The digests at the last load, whether its configuration was applied or rejected.
-    loaded: FileDigests,
+    loaded_digests: FileDigests,
     /// The digests of the last poll, if they differed from `loaded`.
-    pending: Option<FileDigests>,
+    pending_digests: Option<FileDigests>,
 }
 
 impl FileWatcher {
@@ -65,23 +65,23 @@ impl FileWatcher {
             }
         }
         Self {
-            loaded,
-            pending: None,
+            loaded_digests: loaded,
+            pending_digests: None,
         }
     }
 
     pub(crate) fn paths(&self) -> Vec<PathBuf> {
-        self.loaded.paths().cloned().collect()
+        self.loaded_digests.paths().cloned().collect()
     }
 
     /// Returns whether the `current` digests differ from the loaded ones and match the previous poll.
-    pub(crate) fn is_settled_change(&mut self, current: FileDigests) -> bool {
-        if current == self.loaded {
-            self.pending = None;
+    pub(crate) fn detect_stable_change(&mut self, current: FileDigests) -> bool {
+        if current == self.loaded_digests {
+            self.pending_digests = None;
             return false;
         }
-        let is_settled = self.pending.as_ref() == Some(&current);
-        self.pending = Some(current);
+        let is_settled = self.pending_digests.as_ref() == Some(&current);
+        self.pending_digests = Some(current);
         is_settled
     }
 }
@@ -90,9 +90,9 @@ impl FileWatcher {
 mod tests {
     use super::*;
 
-    struct Folder(tempfile::TempDir);
+    struct TempFolder(tempfile::TempDir);
 
-    impl Folder {
+    impl TempFolder {
         fn path(&self, name: &str) -> PathBuf {
             self.0.path().join(name)
         }
@@ -111,13 +111,13 @@ mod tests {
 
     #[test]
     fn a_change_is_taken_up_once_two_looks_have_found_the_same() {
-        let folder = Folder(tempfile::tempdir().unwrap());
+        let folder = TempFolder(tempfile::tempdir().unwrap());
         folder.write("a", "one");
         let before = FileDigests::at([folder.path("a")]);
         let mut files = FileWatcher::new(&before, vec![folder.path("a"), folder.path("b")]);
         let mut settled = || {
             let current = FileDigests::at(files.paths());
-            files.is_settled_change(current)
+            files.detect_stable_change(current)
         };
         assert_eq!([settled(), settled()], [false; 2]);
         folder.write("a", "tw");
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn the_swapped_symlink_of_a_config_map_is_a_change_and_a_pipe_is_not_read() {
-        let folder = Folder(tempfile::tempdir().unwrap());
+        let folder = TempFolder(tempfile::tempdir().unwrap());
         for (version, text) in [("v1", "one"), ("v2", "two")] {
             std::fs::create_dir(folder.path(version)).unwrap();
             folder.write(&format!("{version}/weir.yaml"), text);

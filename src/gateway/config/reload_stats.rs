@@ -11,19 +11,19 @@ use weir_telemetry::problem::Problem;
 /// The outcomes of reloads.
 #[derive(Default)]
 pub(crate) struct ReloadStats {
-    pub(crate) applied: AtomicU64,
-    pub(crate) rejected: AtomicU64,
+    pub(crate) applied_count: AtomicU64,
+    pub(crate) rejected_count: AtomicU64,
     /// The first error of the last reload, if it failed.
     pub(crate) last_error: ArcSwapOption<String>,
     /// The time at which the active configuration was read, in Unix milliseconds.
     loaded_at: AtomicU64,
     /// The problems of the active configuration.
-    pub(crate) problems: ArcSwap<Vec<Problem>>,
+    pub(crate) config_problems: ArcSwap<Vec<Problem>>,
 }
 
 impl ReloadStats {
     /// Records that the active configuration was read now.
-    pub(crate) fn record_load(&self) {
+    pub(crate) fn record_load_time(&self) {
         self.loaded_at.store(wall_clock().0, Relaxed);
     }
 
@@ -38,8 +38,11 @@ impl ReloadStats {
     }
 
     /// Returns the counts by their labels in metrics.
-    pub(crate) fn by_outcome(&self) -> Vec<(&'static str, u64)> {
-        let counts = [("applied", &self.applied), ("refused", &self.rejected)];
+    pub(crate) fn counts_by_outcome(&self) -> Vec<(&'static str, u64)> {
+        let counts = [
+            ("applied", &self.applied_count),
+            ("refused", &self.rejected_count),
+        ];
         let loaded = counts.map(|(outcome, count)| (outcome, count.load(Relaxed)));
         loaded.to_vec()
     }

@@ -13,7 +13,7 @@ pub type ConfigLoader = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sy
 #[derive(Clone)]
 pub struct ConfigSource {
     /// Loads the configuration again from all of its sources.
-    pub load: ConfigLoader,
+    pub loader: ConfigLoader,
     /// The digests of the configuration files, if any, taken before the initial load.
     pub file: FileDigests,
 }

@@ -12,28 +12,28 @@ use weir_kubernetes::{Objects, endpoints_with};
 use weir_proxy::ServiceAddresses;
 
 /// The number of applied configurations whose targets are retained: the active one, and its predecessor for requests in flight.
-const RETAINED_CONFIGS: usize = 2;
+const RETAINED_CONFIG_COUNT: usize = 2;
 
-type Targets = Arc<BTreeSet<String>>;
+type ServiceTargets = Arc<BTreeSet<String>>;
 
 pub(super) struct EndpointPublisher {
     sender: watch::Sender<ServiceAddresses>,
-    in_use: Mutex<TargetsInUse>,
+    targets_in_use: Mutex<TargetsInUse>,
 }
 
 /// The `service:` targets of the configurations in each stage.
 #[derive(Default)]
 struct TargetsInUse {
-    translated: Targets,
-    loading: Targets,
-    applied: VecDeque<Targets>,
+    in_translated_config: ServiceTargets,
+    in_loading_config: ServiceTargets,
+    in_applied_configs: VecDeque<ServiceTargets>,
 }
 
 impl EndpointPublisher {
     pub(super) fn new() -> Self {
         Self {
             sender: watch::channel(ServiceAddresses::new()).0,
-            in_use: Mutex::default(),
+            targets_in_use: Mutex::default(),
         }
     }
 
@@ -44,8 +44,11 @@ impl EndpointPublisher {
     /// Publishes the addresses in `objects`. A target in use whose Service was deleted keeps its last addresses.
     pub(super) fn publish(&self, objects: &Objects) {
         let active: BTreeSet<String> = {
-            let in_use = self.in_use();
-            let stages = in_use.applied.iter().chain([&in_use.translated, &in_use.loading]);
+            let in_use = self.targets_in_use();
+            let stages = in_use
+                .in_applied_configs
+                .iter()
+                .chain([&in_use.in_translated_config, &in_use.in_loading_config]);
             stages.flat_map(|targets| targets.iter().cloned()).collect()
         };
         let mut addresses = endpoints_with(objects, &active);
@@ -61,28 +64,28 @@ impl EndpointPublisher {
 
     /// Records the targets of a configuration that the next reload may load.
     pub(super) fn record_translated_targets(&self, config: &Config) {
-        self.in_use().translated = targets(config);
+        self.targets_in_use().in_translated_config = service_targets(config);
     }
 
     /// Records the targets of the configuration that a reload has loaded.
     pub(super) fn record_loading_targets(&self, config: &Config) {
-        self.in_use().loading = targets(config);
+        self.targets_in_use().in_loading_config = service_targets(config);
     }
 
     /// Records that the loaded configuration is now active.
-    pub(super) fn record_applied(&self) {
-        let mut in_use = self.in_use();
-        let loaded = Arc::clone(&in_use.loading);
-        in_use.applied.push_front(loaded);
-        in_use.applied.truncate(RETAINED_CONFIGS);
+    pub(super) fn record_config_applied(&self) {
+        let mut in_use = self.targets_in_use();
+        let loaded = Arc::clone(&in_use.in_loading_config);
+        in_use.in_applied_configs.push_front(loaded);
+        in_use.in_applied_configs.truncate(RETAINED_CONFIG_COUNT);
     }
 
-    fn in_use(&self) -> MutexGuard<'_, TargetsInUse> {
-        self.in_use.lock().unwrap_or_else(PoisonError::into_inner)
+    fn targets_in_use(&self) -> MutexGuard<'_, TargetsInUse> {
+        self.targets_in_use.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn targets(config: &Config) -> Targets {
+fn service_targets(config: &Config) -> ServiceTargets {
     let all = config.upstreams.iter().flat_map(|upstream| &upstream.targets);
     Arc::new(all.filter_map(|target| target.service.clone()).collect())
 }
@@ -95,7 +98,7 @@ mod tests {
     use super::*;
 
     /// A cluster in which one Ingress leads to `service`, the only Service.
-    fn cluster(service: &str) -> (Objects, Config) {
+    fn build_cluster_with_service(service: &str) -> (Objects, Config) {
         let backend = json!({"service": {"name": service, "port": {"number": 80}}});
         let slice = json!({
             "metadata": {"labels": {"kubernetes.io/service-name": service}},
@@ -140,13 +143,13 @@ mod tests {
             ("green", true, true),
             ("red", true, false),
         ] {
-            let (objects, config) = cluster(service);
+            let (objects, config) = build_cluster_with_service(service);
             addresses.publish(&objects);
             addresses.record_translated_targets(&config);
             assert_eq!(has_blue(), expected, "{service}");
             if is_applied {
                 addresses.record_loading_targets(&config);
-                addresses.record_applied();
+                addresses.record_config_applied();
             }
         }
     }

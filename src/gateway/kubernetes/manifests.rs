@@ -7,7 +7,7 @@ use weir_kubernetes::{ManifestReport, Manifests};
 /// both ingress-nginx and Kong.
 #[must_use]
 pub fn check_manifests(manifests: Manifests, config: &Config) -> ManifestReport {
-    let mut options = crate::kubernetes::options(config, "weir");
+    let mut options = crate::kubernetes::controller_options(config, "weir");
     if options.take_over.is_empty() {
         options.take_over = ["kong", "nginx"].map(str::to_owned).into();
     }

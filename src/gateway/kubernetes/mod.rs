@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::Context as _;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::{Notify, watch};
-use weir_admin::metrics::Scrape;
+use weir_admin::metrics::ScrapeEncoder;
 use weir_admin::views::rfc3339;
 use weir_config::{Config, ConfigErrors};
 use weir_controller::{ApiserverMetrics, ClientConfig, Handle, LeaderOptions, Timing, start_controller};
@@ -32,7 +32,7 @@ use weir_telemetry::problem::Problem;
 
 use crate::config::source::ConfigLoader;
 use endpoints::EndpointPublisher;
-use options::options;
+use options::controller_options;
 use reload_failures::ReloadBlockers;
 
 /// The configuration translated from Kubernetes resources, and the state needed to merge it into reloads.
@@ -45,16 +45,16 @@ pub(super) struct KubernetesState {
     pending_reload: ArcSwapOption<(Arc<Config>, bool)>,
     /// The last settings from the ingress-nginx ConfigMap.
     nginx_settings: ArcSwapOption<String>,
-    changed: Notify,
-    endpoints: EndpointPublisher,
+    translation_changed: Notify,
+    endpoint_publisher: EndpointPublisher,
     reload_blockers: ReloadBlockers,
     /// Whether a translated configuration has been applied at least once.
-    is_applied: AtomicBool,
+    has_applied_translation: AtomicBool,
 }
 
 /// The Kubernetes controller thread, and the state that it updates.
 pub(super) struct KubernetesWatcher {
-    objects: Arc<KubernetesState>,
+    state: Arc<KubernetesState>,
     handle: Handle,
 }
 
@@ -65,7 +65,7 @@ pub(super) struct KubernetesStatus {
 }
 
 impl KubernetesStatus {
-    pub(super) fn add_metrics(&self, scrape: &mut Scrape<'_>) -> std::fmt::Result {
+    pub(super) fn add_metrics(&self, scrape: &mut ScrapeEncoder<'_>) -> std::fmt::Result {
         scrape.add(ApiserverMetrics::METRICS, &self.metrics)
     }
 
@@ -84,37 +84,37 @@ impl KubernetesStatus {
         forbidden.into_iter().chain(unenforced)
     }
     /// Returns whether a translated configuration has been applied at least once.
-    pub(super) fn is_applied(&self) -> bool {
-        self.state.is_applied.load(Ordering::Acquire)
+    pub(super) fn has_applied_translation(&self) -> bool {
+        self.state.has_applied_translation.load(Ordering::Acquire)
     }
 }
 
 impl KubernetesState {
     /// Waits until the translated configuration changes.
-    pub(super) async fn changed(&self) {
-        self.changed.notified().await;
+    pub(super) async fn translation_changed(&self) {
+        self.translation_changed.notified().await;
     }
 
     /// Returns a loader that calls `load` and merges the translated configuration into the result.
     pub(super) fn merged_loader(self: &Arc<Self>, load: &ConfigLoader) -> ConfigLoader {
         let (objects, load) = (Arc::clone(self), Arc::clone(load));
-        Arc::new(move || objects.merge_with(Arc::new(load()?)))
+        Arc::new(move || objects.merge_with_file_config(Arc::new(load()?)))
     }
 
     /// Returns a loader that merges the translated configuration into the active file configuration, without reading the file.
     pub(super) fn cached_file_loader(self: &Arc<Self>) -> ConfigLoader {
         let objects = Arc::clone(self);
-        Arc::new(move || objects.merge_with(objects.file_config.load_full()))
+        Arc::new(move || objects.merge_with_file_config(objects.file_config.load_full()))
     }
 
-    fn merge_with(&self, file: Arc<Config>) -> Result<Config, ConfigErrors> {
+    fn merge_with_file_config(&self, file: Arc<Config>) -> Result<Config, ConfigErrors> {
         let (config, translated) = (Config::clone(&file), self.translated_config.load_full());
         self.pending_reload
             .store(Some(Arc::new((file, translated.is_some()))));
         let Some(translated) = translated else {
             return Ok(config);
         };
-        self.endpoints.record_loading_targets(&translated);
+        self.endpoint_publisher.record_loading_targets(&translated);
         let mut translated = Config::clone(&translated);
         // The load balancers of Gateways are configured like the one in front of the file's first listener.
         let has_proxy_protocol = config.listen.first().is_some_and(|first| first.proxy_protocol);
@@ -125,11 +125,12 @@ impl KubernetesState {
     }
 
     /// Records that the last loaded configuration is now active.
-    pub(super) fn record_applied(&self) {
+    pub(super) fn record_config_applied(&self) {
         if let Some((file, has_objects)) = self.pending_reload.swap(None).as_deref() {
             self.file_config.store(Arc::clone(file));
-            self.endpoints.record_applied();
-            self.is_applied.fetch_or(*has_objects, Ordering::Release);
+            self.endpoint_publisher.record_config_applied();
+            self.has_applied_translation
+                .fetch_or(*has_objects, Ordering::Release);
         }
     }
 
@@ -138,9 +139,9 @@ impl KubernetesState {
         options.last_nginx_settings = self.nginx_settings.load().as_deref().cloned();
         let first = translate(objects, &options);
         self.nginx_settings
-            .store(first.nginx_settings.clone().map(Arc::new));
+            .store(first.nginx_settings_backup.clone().map(Arc::new));
         if let Some(config) = &first.configuration {
-            options.conflicting_overrides = self.reload_blockers.conflicting_overrides(config);
+            options.conflicting_overrides = self.reload_blockers.rules_with_conflicting_overrides(config);
         }
         if options.conflicting_overrides.is_empty() {
             return first;
@@ -150,7 +151,7 @@ impl KubernetesState {
     }
 
     fn reconcile(&self, objects: &Objects, options: weir_kubernetes::ControllerOptions) -> Translation {
-        self.endpoints.publish(objects);
+        self.endpoint_publisher.publish(objects);
         let mut answer = self.translate(objects, options);
         for note in &answer.notes {
             weir_telemetry::log::warn!("{note}");
@@ -159,11 +160,11 @@ impl KubernetesState {
         if let Some(config) = answer.configuration.take()
             && self.translated_config.load().as_deref() != Some(&config)
         {
-            self.endpoints.record_translated_targets(&config);
+            self.endpoint_publisher.record_translated_targets(&config);
             // Authentication services are only known from the translation.
-            self.endpoints.publish(objects);
+            self.endpoint_publisher.publish(objects);
             self.translated_config.store(Some(Arc::new(config)));
-            self.changed.notify_one();
+            self.translation_changed.notify_one();
         }
         answer
     }
@@ -184,19 +185,19 @@ impl KubernetesWatcher {
             file_config: ArcSwap::from_pointee(config.clone()),
             pending_reload: ArcSwapOption::empty(),
             nginx_settings: ArcSwapOption::empty(),
-            changed: Notify::new(),
-            endpoints: EndpointPublisher::new(),
+            translation_changed: Notify::new(),
+            endpoint_publisher: EndpointPublisher::new(),
             reload_blockers: ReloadBlockers::new(Arc::clone(&limiter)),
-            is_applied: AtomicBool::new(false),
+            has_applied_translation: AtomicBool::new(false),
         });
-        let initial = options(config, &namespace);
+        let initial = controller_options(config, &namespace);
         let settings = weir_controller::Options {
             access,
             namespace: namespace.clone(),
-            namespaces: kubernetes.namespaces.clone(),
+            watched_namespaces: kubernetes.namespaces.clone(),
             leader: kubernetes.writes.then(|| LeaderOptions {
                 owner_service: format!("{}-peers", kubernetes.instance),
-                lease: kubernetes.instance.clone(),
+                lease_name: kubernetes.instance.clone(),
                 identity: config.node_id.to_string(),
                 service_labels: initial.service_labels(),
             }),
@@ -206,7 +207,7 @@ impl KubernetesWatcher {
         let state = Arc::clone(&objects);
         let referenced = move |objects: &Objects| references(objects, &initial);
         let handle = start_controller(settings, referenced, move |objects| {
-            let mut current = options(&state.file_config.load(), &namespace);
+            let mut current = controller_options(&state.file_config.load(), &namespace);
             current.now = rfc3339(wall_clock());
             // A mode that was set at run time restricts rules just like a configured one.
             if limiter.mode() == SyncMode::Bounded {
@@ -215,42 +216,45 @@ impl KubernetesWatcher {
             state.reconcile(&objects, current)
         });
         let handle = handle.context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
-        Ok(Self { objects, handle })
+        Ok(Self {
+            state: objects,
+            handle,
+        })
     }
 
-    pub(super) fn objects(&self) -> Arc<KubernetesState> {
-        Arc::clone(&self.objects)
+    pub(super) fn state(&self) -> Arc<KubernetesState> {
+        Arc::clone(&self.state)
     }
 
     /// Subscribes to the pod addresses behind `service:` targets.
-    pub(super) fn addresses(&self) -> watch::Receiver<ServiceAddresses> {
-        self.objects.endpoints.subscribe()
+    pub(super) fn subscribe_to_addresses(&self) -> watch::Receiver<ServiceAddresses> {
+        self.state.endpoint_publisher.subscribe()
     }
 
     /// Returns the status handle for the admin API.
     pub(super) fn status(&self) -> KubernetesStatus {
         KubernetesStatus {
-            state: Arc::clone(&self.objects),
+            state: Arc::clone(&self.state),
             metrics: Arc::clone(self.handle.metrics()),
         }
     }
 
     /// Records a rejected reload, and translates the resources again if that can avoid its `error`.
-    pub(super) fn record_rejection(&self, error: &ReloadError) {
-        if self.objects.reload_blockers.record(error) {
-            self.handle.refresh();
+    pub(super) fn record_rejected_reload(&self, error: &ReloadError) {
+        if self.state.reload_blockers.record(error) {
+            self.handle.retranslate();
         }
     }
 
     /// Translates the resources again if a condition that blocked a reload is gone.
-    pub(super) fn recheck_blockers(&self) {
-        if self.objects.reload_blockers.recheck() {
-            self.handle.refresh();
+    pub(super) fn recheck_reload_blockers(&self) {
+        if self.state.reload_blockers.remove_resolved() {
+            self.handle.retranslate();
         }
     }
 
     /// Gives up the leader lease, so that another node writes to the API server.
-    pub(super) fn resign(&self) {
+    pub(super) fn release_leader_lease(&self) {
         self.handle.release_lease();
     }
 

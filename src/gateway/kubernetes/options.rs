@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::{Map, json};
 use weir_config::Config;
 use weir_config::request::path::EscapedSlashes;
-use weir_kubernetes::{Name, NginxConfigMap, ReservedNames};
+use weir_kubernetes::{Name, NginxConfigMap, ReservedConfigNames};
 
 /// Returns the options for translating Kubernetes resources. Gateways listen on the same IP address as the file's first
 /// listener.
-pub(crate) fn options(node: &Config, namespace: &str) -> weir_kubernetes::ControllerOptions {
+pub(crate) fn controller_options(node: &Config, namespace: &str) -> weir_kubernetes::ControllerOptions {
     let config = &node.kubernetes;
     let address = node.listen.first().map(|listener| listener.address.ip());
     let service = &config.service;
@@ -51,7 +51,7 @@ pub(crate) fn options(node: &Config, namespace: &str) -> weir_kubernetes::Contro
         service_annotations: service.annotations.clone(),
         gateway_keys: node.tenancy.gateway_keys.clone(),
         shared_hosts: node.tenancy.shared_hosts.clone(),
-        has_exclusive_hosts: node.tenancy.exclusive_hosts,
+        has_exclusive_hosts: node.tenancy.has_one_namespace_per_host,
         address: address.unwrap_or(default.address),
         reserved_names: reserved_names(node),
         reserved_ports: reserved_ports(node),
@@ -60,11 +60,11 @@ pub(crate) fn options(node: &Config, namespace: &str) -> weir_kubernetes::Contro
 }
 
 /// Returns the names that `file` uses, which Kubernetes resources must not use.
-fn reserved_names(file: &Config) -> ReservedNames {
+fn reserved_names(file: &Config) -> ReservedConfigNames {
     let listeners = file.listen.iter().filter_map(|one| one.name.clone());
     let upstreams = file.upstreams.iter().map(|one| one.name.clone());
     let rules = file.limits.rules.iter().map(|one| one.name.clone());
-    ReservedNames::from([
+    ReservedConfigNames::from([
         ("listen", listeners.collect()),
         ("upstreams", upstreams.collect()),
         ("routes", file.routes.iter().map(|one| one.name.clone()).collect()),

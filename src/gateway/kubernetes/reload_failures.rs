@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use weir_config::Config;
-use weir_core::Windows;
+use weir_core::WindowLimits;
 use weir_core::decide::Limiter;
 use weir_io::sockets;
 use weir_kubernetes::ControllerOptions as Options;
@@ -23,9 +23,9 @@ pub(super) struct ReloadBlockers {
 struct BlockerState {
     /// Addresses that could not be bound.
     ports_in_use: BTreeSet<SocketAddr>,
-    lacks_system_roots: bool,
+    lacks_system_root_cas: bool,
     /// The runtime overrides that conflicted with their rules in the last translation.
-    conflicting_overrides: Vec<(String, Windows)>,
+    conflicting_overrides: Vec<(String, WindowLimits)>,
 }
 
 impl ReloadBlockers {
@@ -43,7 +43,7 @@ impl ReloadBlockers {
                 self.state().ports_in_use.insert(*address)
             }
             ReloadError::Tls(TlsError::NoSystemRoots) => {
-                !std::mem::replace(&mut self.state().lacks_system_roots, true)
+                !std::mem::replace(&mut self.state().lacks_system_root_cas, true)
             }
             // The override or the mode was set after the translation, which reads both.
             ReloadError::Live(_) | ReloadError::Mode(_) => true,
@@ -57,11 +57,11 @@ impl ReloadBlockers {
         options
             .reserved_ports
             .extend(state.ports_in_use.iter().map(SocketAddr::port));
-        options.has_system_roots = !state.lacks_system_roots;
+        options.has_system_roots = !state.lacks_system_root_cas;
     }
 
     /// Returns the rules of `config` whose runtime overrides conflict with them.
-    pub(super) fn conflicting_overrides(&self, config: &Config) -> BTreeSet<String> {
+    pub(super) fn rules_with_conflicting_overrides(&self, config: &Config) -> BTreeSet<String> {
         let mut overrides = self.limiter.live_windows();
         let mode = self.limiter.mode();
         overrides.retain(|one| {
@@ -75,7 +75,7 @@ impl ReloadBlockers {
     }
 
     /// Forgets the ports that are free again. Returns whether any port or conflicting override is gone.
-    pub(super) fn recheck(&self) -> bool {
+    pub(super) fn remove_resolved(&self) -> bool {
         let live = self.limiter.live_windows();
         let mut state = self.state();
         let before = state.ports_in_use.len();

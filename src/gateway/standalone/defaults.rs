@@ -34,7 +34,7 @@ impl ExplicitSettings {
     /// Fills in the automatic settings of `config`. Returns the search for peers, unless seeds or a setting replace it.
     ///
     /// envoyproxy/ratelimit uses neither the admin nor the gossip port, so a port that is in use is replaced by a free one.
-    pub(super) async fn apply(
+    pub(super) async fn fill_in_defaults(
         &self,
         config: &mut Config,
         environment: &Environment,
@@ -52,9 +52,9 @@ impl ExplicitSettings {
         let grpc = sockets.grpc_address().filter(|it| !it.ip().is_loopback());
         let search = match (self.peer_service.as_deref(), grpc) {
             (Some("off"), _) => None,
-            (Some(address), _) => Some(PeerSearch::fixed(address.to_owned())),
+            (Some(address), _) => Some(PeerSearch::with_fixed_address(address.to_owned())),
             (None, _) if has_seeds => None,
-            (None, Some(grpc)) => Some(PeerSearch::automatic(pod, conventional, grpc.port()).await),
+            (None, Some(grpc)) => Some(PeerSearch::from_pod(pod, conventional, grpc.port()).await),
             // No Service leads to a loopback address or a Unix socket.
             (None, None) => Some(PeerSearch::default()),
         };

@@ -14,15 +14,15 @@ use weir_telemetry::problem::Problem::PeerServiceNotFound;
 use super::peer_service::{self, PeerSearch};
 
 /// The number of discovery calls before the start. During the first rollout of the image, most of them reach the old container.
-const INITIAL_CALLS: usize = 16;
+const STARTUP_CALL_COUNT: usize = 16;
 /// The number of discovery calls in each later round. These calls merge replicas that started at the same time.
 const CALLS_PER_ROUND: usize = 4;
 /// The number and interval of the frequent rounds in the first minute. Replicas that start together enter the Service at
 /// different times.
-const EARLY_ROUNDS: (usize, Duration) = (120, Duration::from_millis(500));
+const EARLY_ROUND_COUNT_AND_INTERVAL: (usize, Duration) = (120, Duration::from_millis(500));
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of rounds for which a replica with another gossip key stays reported, because not every round reaches it.
-const KEY_MISMATCH_ROUNDS: u32 = 6;
+const KEY_MISMATCH_REPORT_ROUNDS: u32 = 6;
 /// The time after which a replica is reported as unreachable if it answers discovery calls but has not become a peer. Exceeds
 /// the default drain delay.
 const PEER_JOIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -35,10 +35,11 @@ pub(super) async fn initial_seeds(service: &Arc<Standalone>, search: Option<&Pee
     let Some(search) = search else {
         return Vec::new();
     };
-    let mut calls = peer_service::call_candidates(service, search.candidates(), INITIAL_CALLS);
+    let mut calls =
+        peer_service::start_discovery_calls(service, search.candidate_services(), STARTUP_CALL_COUNT);
     while let Some(Ok((candidate, replies))) = calls.join_next().await {
-        if search.accepts(&candidate, &replies, None) {
-            return addresses(&replies);
+        if search.is_own_deployment(&candidate, &replies, None) {
+            return peer_addresses(&replies);
         }
     }
     Vec::new()
@@ -70,15 +71,15 @@ impl PeerServices {
     async fn poll(&mut self, service: &Arc<Standalone>, cluster: &ClusterHandle) -> Vec<PeerList> {
         let local = cluster.gossip_address();
         let candidates = match self.verified_addresses.is_empty() {
-            true => self.search.all_candidates(local.ip()).await,
+            true => self.search.candidates_with_reverse_dns(local.ip()).await,
             false => self.verified_addresses.clone(),
         };
         let mut accepted = Vec::new();
-        let calls = peer_service::call_candidates(service, &candidates, CALLS_PER_ROUND);
+        let calls = peer_service::start_discovery_calls(service, &candidates, CALLS_PER_ROUND);
         for (candidate, replies) in calls.join_all().await {
             if self.verified_addresses.contains(&candidate) {
                 accepted.extend(replies);
-            } else if self.search.accepts(&candidate, &replies, Some(local)) {
+            } else if self.search.is_own_deployment(&candidate, &replies, Some(local)) {
                 weir_telemetry::log::info!(service = candidate, "found the peer service");
                 self.verified_addresses.push(candidate);
                 accepted.extend(replies);
@@ -99,7 +100,7 @@ impl PeerServices {
         };
         let is_alone = is_silent && live_peers(cluster).is_empty();
         let problem = PeerServiceNotFound { why };
-        service.problems.shared().set(problem, is_alone);
+        service.problems.clone_inner().set_active(problem, is_alone);
         accepted
     }
 }
@@ -112,12 +113,13 @@ pub(super) async fn update_seeds(
 ) {
     let mut services = PeerServices::new(search);
     let (mut rounds_to_report, mut unreachable_for) = (0, Duration::ZERO);
-    for pause in std::iter::repeat_n(EARLY_ROUNDS.1, EARLY_ROUNDS.0).chain(std::iter::repeat(ROUND_INTERVAL))
+    for pause in std::iter::repeat_n(EARLY_ROUND_COUNT_AND_INTERVAL.1, EARLY_ROUND_COUNT_AND_INTERVAL.0)
+        .chain(std::iter::repeat(ROUND_INTERVAL))
     {
         tokio::time::sleep(pause).await;
         let replies = services.poll(&service, &cluster).await;
         let name = services.verified_addresses.join(", ");
-        let found = addresses(&replies);
+        let found = peer_addresses(&replies);
         seeds.send_if_modified(|seeds| std::mem::replace(seeds, found) != *seeds);
         // During a key rotation, live peers can encrypt with different keys.
         let (local, live) = (key_fingerprint(&cluster), live_peers(&cluster));
@@ -137,7 +139,7 @@ pub(super) async fn update_seeds(
         }
         match non_members().find(|reply| reply.fingerprint != local) {
             Some(_) => {
-                rounds_to_report = KEY_MISMATCH_ROUNDS;
+                rounds_to_report = KEY_MISMATCH_REPORT_ROUNDS;
                 let detail = Some(format!("found through {name}"));
                 service.problems.set(Problem::GossipKeyDiffers, detail);
             }
@@ -162,7 +164,7 @@ fn key_fingerprint(cluster: &ClusterHandle) -> String {
     cluster.status().sealing_key.clone().unwrap_or_default()
 }
 
-fn addresses(replies: &[PeerList]) -> Vec<SocketAddr> {
+fn peer_addresses(replies: &[PeerList]) -> Vec<SocketAddr> {
     let distinct: BTreeSet<_> = replies.iter().flat_map(PeerList::addresses).collect();
     distinct.into_iter().collect()
 }

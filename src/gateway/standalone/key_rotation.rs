@@ -17,7 +17,7 @@ struct KeyRotation(Vec<(GossipKey, Duration)>);
 
 impl KeyRotation {
     /// Records the current `key`, and returns the keyring at `now`, with the encryption key first.
-    fn update(&mut self, key: GossipKey, now: Duration) -> Vec<GossipKey> {
+    fn update_keyring(&mut self, key: GossipKey, now: Duration) -> Vec<GossipKey> {
         match self.0.iter().position(|(known, _)| *known == key) {
             // After a reverted change, the keys that followed this one are withdrawn.
             Some(known) => self.0.truncate(known + 1),
@@ -40,7 +40,7 @@ pub(super) async fn rotate_keys(service: Arc<Standalone>, cluster: Arc<ClusterHa
     let started = tokio::time::Instant::now();
     let (mut rotation, mut active) = (KeyRotation(vec![(first.clone(), Duration::ZERO)]), vec![first]);
     while let Some(secret) = service.tls_secret() {
-        let keys = rotation.update(GossipKey::derive(&secret), started.elapsed());
+        let keys = rotation.update_keyring(GossipKey::derive(&secret), started.elapsed());
         if keys != active {
             let lines: Vec<_> = keys.iter().map(GossipKey::to_base64).collect();
             cluster.set_keys(&Keyring::parse(&lines.join("\n")).expect("the keys are distinct and few"));
@@ -73,7 +73,7 @@ mod tests {
             (300, b'c', "bc"),
             (310, b'b', "b"),
         ] {
-            let keys = rotation.update(key(current), Duration::from_secs(second));
+            let keys = rotation.update_keyring(key(current), Duration::from_secs(second));
             assert_eq!(
                 keys,
                 expected.bytes().map(key).collect::<Vec<_>>(),
@@ -81,7 +81,7 @@ mod tests {
             );
         }
         for name in 0..20 {
-            let keys = rotation.update(key(name), Duration::from_secs(600));
+            let keys = rotation.update_keyring(key(name), Duration::from_secs(600));
             assert!(keys.len() <= Keyring::KEYS_MAX && keys[0] == key(b'b') && keys.contains(&key(name)));
         }
     }

@@ -80,16 +80,16 @@ async fn run(
     let sockets = Sockets::bind(&service.environment, config.proxy.workers)?;
     let pod = Arc::new(defaults::read_pod());
     let search = explicit
-        .apply(&mut config, &service.environment, &sockets, &pod)
+        .fill_in_defaults(&mut config, &service.environment, &sockets, &pod)
         .await;
     let derived_key = choose_gossip_key(&service, &mut config, explicit)?;
     let seeds = watch::Sender::new(discovery::initial_seeds(&service, search.as_ref()).await);
     let attachment = StandaloneParts {
         service: Arc::clone(&service),
-        address: sockets.address(),
+        service_address: sockets.address(),
         seeds: seeds.subscribe(),
     };
-    let mut gateway = Gateway::start_with(config.clone(), Some(attachment)).await?;
+    let mut gateway = Gateway::start_with_standalone(config.clone(), Some(attachment)).await?;
     // Every update replaces the rules, so later copies of the configuration do not need these.
     config.limits.rules = Vec::new();
     gateway.serve_standalone(&service, sockets, pod.workload_id())?;
@@ -109,7 +109,7 @@ async fn run(
     let stop = tokio::select! {
         stop = signals.next() => stop,
         error = cluster.failed() => return Err(error.into()),
-        never = gateway.apply_updates(&service, &config, &mut updates) => match never {},
+        never = gateway.apply_config_updates(&service, &config, &mut updates) => match never {},
     };
     let outcome = gateway.shut_down(stop, signals).await;
     drop(stopped);
@@ -151,22 +151,22 @@ impl Gateway {
         workload: String,
     ) -> anyhow::Result<()> {
         let config = self.config.load();
-        let (node, addresses) = (&config.node_id, &self.addresses);
+        let (node, addresses) = (&config.node_id, &self.bound_addresses);
         let line = format!(
             "weir: node {node} listening on {sockets}, admin http://{}, gossip {}\n",
             addresses.admin, addresses.gossip
         );
         let limiter = Arc::clone(self.node.limiter());
         let on_urgent = Arc::clone(self.node.gossip_waker());
-        let node = Arc::clone(&self.parts);
-        let replica = Arc::new(ReplicaAdapter { node, workload });
+        let node = Arc::clone(&self.node_parts);
+        let replica = Arc::new(NodeStatusAdapter { node, workload });
         let running = service.listen(sockets, &config, limiter, on_urgent, replica);
         self.ratelimit = Some(running.context("failed to start the rate limit service")?);
         weir_telemetry::output::print(line).context("failed to write to standard output")
     }
 
     /// Reloads the node with `config` and the rules of each update.
-    async fn apply_updates(
+    async fn apply_config_updates(
         &mut self,
         service: &Standalone,
         config: &Config,
@@ -180,19 +180,19 @@ impl Gateway {
                 Ok(config)
             });
             self.reload(&load).await;
-            tokio::time::sleep(super::reload::RELOAD_PAUSE).await;
+            tokio::time::sleep(super::reload::PAUSE_AFTER_RELOAD).await;
         }
         std::future::pending().await
     }
 }
 
 /// The adapter through which the rate limit service reads this node's readiness, peers and problems.
-struct ReplicaAdapter {
+struct NodeStatusAdapter {
     node: Arc<crate::admin::node::NodeParts>,
     workload: String,
 }
 
-impl weir_ratelimit_service::standalone::Replica for ReplicaAdapter {
+impl weir_ratelimit_service::standalone::Replica for NodeStatusAdapter {
     fn is_ready(&self) -> bool {
         self.node.missing().is_empty()
     }
@@ -202,7 +202,7 @@ impl weir_ratelimit_service::standalone::Replica for ReplicaAdapter {
     }
 
     fn peers(&self) -> weir_ratelimit_service::standalone::PeerList {
-        discovery::peer_list(&self.node.cluster).with_workload(self.workload.clone())
+        discovery::peer_list(&self.node.cluster).with_kubernetes_workload(self.workload.clone())
     }
 
     fn problem_codes(&self) -> Vec<&'static str> {

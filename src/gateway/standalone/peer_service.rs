@@ -21,7 +21,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(super) struct PeerSearch {
     /// The Service addresses to try, each as `HOST:PORT`.
-    candidates: Vec<String>,
+    candidate_services: Vec<String>,
     /// Whether the candidates are accepted without verification.
     skips_verification: bool,
     /// The candidate that is accepted for replies without a workload, which version 0.3.0 sends.
@@ -34,18 +34,18 @@ pub(super) struct PeerSearch {
 
 impl PeerSearch {
     /// Returns a search that uses only `address`, without verification.
-    pub(super) fn fixed(address: String) -> Self {
+    pub(super) fn with_fixed_address(address: String) -> Self {
         Self {
-            candidates: vec![address],
+            candidate_services: vec![address],
             skips_verification: true,
             ..Self::default()
         }
     }
 
     /// Searches among `conventional` and the Services that `pod` suggests.
-    pub(super) async fn automatic(pod: &Arc<Pod>, conventional: &str, grpc_port: u16) -> Self {
+    pub(super) async fn from_pod(pod: &Arc<Pod>, conventional: &str, grpc_port: u16) -> Self {
         let exists = async |name: &str| {
-            pod.address(name, grpc_port).is_some()
+            pod.service_address(name, grpc_port).is_some()
                 && (pod.has_service_link(name) || !resolve(name).await.is_empty())
         };
         let may_be_conventional = match pod.workload.as_deref() {
@@ -54,15 +54,17 @@ impl PeerSearch {
             }
             // Compose and headless Services list this replica's address before it answers.
             None if resolve(conventional).await.into_iter().any(is_local) => {
-                return Self::fixed(format!("{conventional}:{grpc_port}"));
+                return Self::with_fixed_address(format!("{conventional}:{grpc_port}"));
             }
             None => false,
         };
         let has_same_name = pod.workload.as_deref() == Some(conventional);
         Self {
-            candidates: pod.candidates(conventional, grpc_port),
+            candidate_services: pod.candidate_services(conventional, grpc_port),
             skips_verification: false,
-            default_service: pod.address(conventional, grpc_port).filter(|_| has_same_name),
+            default_service: pod
+                .service_address(conventional, grpc_port)
+                .filter(|_| has_same_name),
             may_use_default_service: may_be_conventional,
             pod: Some((Arc::clone(pod), grpc_port)),
         }
@@ -74,13 +76,13 @@ impl PeerSearch {
         pod.workload.as_deref()
     }
 
-    pub(super) fn candidates(&self) -> &[String] {
-        &self.candidates
+    pub(super) fn candidate_services(&self) -> &[String] {
+        &self.candidate_services
     }
 
     /// Returns the candidates, plus the Services that reverse DNS lists for the `local` address. It lists only ready pods.
-    pub(super) async fn all_candidates(&self, local: IpAddr) -> Vec<String> {
-        let mut candidates = self.candidates.clone();
+    pub(super) async fn candidates_with_reverse_dns(&self, local: IpAddr) -> Vec<String> {
+        let mut candidates = self.candidate_services.clone();
         if let Some((pod, grpc_port)) = self.pod.as_ref().filter(|(pod, _)| pod.namespace.is_some()) {
             let resolver = NameServers::new(&[], None).resolver();
             if let Ok(Ok(names)) = timeout(LOOKUP_TIMEOUT, look_up_names(&resolver, local)).await {
@@ -93,9 +95,14 @@ impl PeerSearch {
     }
 
     /// Returns whether `replies` show that `candidate` leads to this deployment. `local` is this replica's gossip address.
-    pub(super) fn accepts(&self, candidate: &str, replies: &[PeerList], local: Option<SocketAddr>) -> bool {
+    pub(super) fn is_own_deployment(
+        &self,
+        candidate: &str,
+        replies: &[PeerList],
+        local: Option<SocketAddr>,
+    ) -> bool {
         let workload = self.pod.as_ref().map(|(pod, _)| pod.workload_id());
-        let is_related = |reply: &PeerList| match reply.workload() {
+        let is_related = |reply: &PeerList| match reply.kubernetes_workload() {
             "" => self.default_service.as_deref() == Some(candidate),
             other => workload.as_deref() == Some(other),
         };
@@ -106,7 +113,7 @@ impl PeerSearch {
 }
 
 /// Starts `calls` discovery calls to each of `candidates`.
-pub(super) fn call_candidates(
+pub(super) fn start_discovery_calls(
     service: &Arc<Standalone>,
     candidates: &[String],
     calls: usize,
@@ -129,54 +136,65 @@ async fn resolve(name: &str) -> Vec<IpAddr> {
 }
 
 fn is_local(ip: IpAddr) -> bool {
-    weir_io::sockets::probe_host(ip).is_ok()
+    weir_io::sockets::check_ip_is_local(ip).is_ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::pod::tests::pod;
+    use super::super::pod::tests::build_pod;
     use super::*;
 
-    const BOTH_SERVICES: [(&str, &str, u16); 2] = [("ratelimit", "grpc", 8081), ("local", "grpc", 8081)];
+    const RATELIMIT_AND_LOCAL_SERVICES: [(&str, &str, u16); 2] =
+        [("ratelimit", "grpc", 8081), ("local", "grpc", 8081)];
 
-    async fn search(pod_name: &str, services: &[(&str, &str, u16)]) -> PeerSearch {
-        PeerSearch::automatic(&Arc::new(pod(pod_name, services)), "ratelimit", 8081).await
+    async fn build_peer_search(pod_name: &str, services: &[(&str, &str, u16)]) -> PeerSearch {
+        PeerSearch::from_pod(&Arc::new(build_pod(pod_name, services)), "ratelimit", 8081).await
     }
 
-    fn reply(address: &str, workload: &str) -> PeerList {
+    fn build_peer_list(address: &str, workload: &str) -> PeerList {
         PeerList::new(address.parse().unwrap(), std::iter::empty(), String::new())
-            .with_workload(workload.to_owned())
+            .with_kubernetes_workload(workload.to_owned())
     }
 
     #[tokio::test]
     async fn a_service_is_accepted_only_if_it_leads_to_this_replica_or_its_workload() {
-        let (search, local) = (search("local-0", &BOTH_SERVICES).await, "10.0.0.1:7946");
+        let (search, local) = (
+            build_peer_search("local-0", &RATELIMIT_AND_LOCAL_SERVICES).await,
+            "10.0.0.1:7946",
+        );
         assert_eq!(search.custom_workload_name(), Some("local"));
-        let accepts = |replies: &[PeerList]| search.accepts("ratelimit:8081", replies, local.parse().ok());
+        let accepts =
+            |replies: &[PeerList]| search.is_own_deployment("ratelimit:8081", replies, local.parse().ok());
         for workload in ["ratelimit.edge", "local.other", ""] {
-            let other = reply("10.0.0.2:7946", workload);
+            let other = build_peer_list("10.0.0.2:7946", workload);
             assert!(!accepts(std::slice::from_ref(&other)), "{workload}");
-            assert!(accepts(&[other.clone(), reply(local, "")]));
-            assert!(accepts(&[other, reply("10.0.0.3:7946", "local.edge")]));
+            assert!(accepts(&[other.clone(), build_peer_list(local, "")]));
+            assert!(accepts(&[other, build_peer_list("10.0.0.3:7946", "local.edge")]));
         }
-        let given = PeerSearch::fixed("any:1".to_owned());
-        assert!(given.accepts("any:1", &[reply(local, "")], None) && !given.accepts("any:1", &[], None));
+        let given = PeerSearch::with_fixed_address("any:1".to_owned());
+        assert!(
+            given.is_own_deployment("any:1", &[build_peer_list(local, "")], None)
+                && !given.is_own_deployment("any:1", &[], None)
+        );
     }
 
     #[tokio::test]
     async fn only_the_workload_with_the_conventional_name_accepts_replicas_of_the_previous_release_unverified()
      {
-        let previous = [reply("10.0.0.2:7946", "")];
-        let without_grpc = [BOTH_SERVICES[0], ("local", "metrics", 9090)];
+        let previous = [build_peer_list("10.0.0.2:7946", "")];
+        let without_grpc = [RATELIMIT_AND_LOCAL_SERVICES[0], ("local", "metrics", 9090)];
         for (pod_name, services, is_accepted) in [
-            ("ratelimit-0", BOTH_SERVICES, true),
+            ("ratelimit-0", RATELIMIT_AND_LOCAL_SERVICES, true),
             ("local-0", without_grpc, false),
         ] {
-            let search = search(pod_name, &services).await;
+            let search = build_peer_search(pod_name, &services).await;
             // Both keep the cluster ID, so that they can join those replicas.
             assert_eq!(search.custom_workload_name(), None);
-            assert_eq!(search.accepts("ratelimit:8081", &previous, None), is_accepted);
-            assert!(!search.accepts("limiter:8081", &previous, None));
+            assert_eq!(
+                search.is_own_deployment("ratelimit:8081", &previous, None),
+                is_accepted
+            );
+            assert!(!search.is_own_deployment("limiter:8081", &previous, None));
         }
     }
 }

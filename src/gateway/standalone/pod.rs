@@ -7,8 +7,8 @@ const SERVICE_CANDIDATES_MAX: usize = 8;
 /// The maximum length of a generated pod name. Kubernetes truncates a longer one before its random suffix.
 const NAME_BYTES_MAX: usize = 63;
 /// The characters of a generated name suffix (`k8s.io/apimachinery/pkg/util/rand`).
-const SUFFIX_ALPHABET: &str = "bcdfghjklmnpqrstvwxz2456789";
-/// The characters of a pod template hash: decimal digits, mapped into `SUFFIX_ALPHABET`.
+const NAME_SUFFIX_ALPHABET: &str = "bcdfghjklmnpqrstvwxz2456789";
+/// The characters of a pod template hash: decimal digits, mapped into `NAME_SUFFIX_ALPHABET`.
 const HASH_ALPHABET: &str = "456789bcdf";
 
 /// The namespace, workload and environment of this pod. The default represents a process outside Kubernetes.
@@ -39,7 +39,7 @@ impl Pod {
         let pod_name = host_name.trim().split('.').next().filter(|_| !has_host_network);
         Self {
             namespace: Some(namespace.to_owned()),
-            workload: pod_name.and_then(workload).map(str::to_owned),
+            workload: pod_name.and_then(parse_workload_name).map(str::to_owned),
             environment: variables,
         }
     }
@@ -59,7 +59,7 @@ impl Pod {
     }
 
     /// Returns the `HOST:PORT` of each Service that may lead to `grpc_port` of this pod, the likeliest first.
-    pub(super) fn candidates(&self, conventional: &str, grpc_port: u16) -> Vec<String> {
+    pub(super) fn candidate_services(&self, conventional: &str, grpc_port: u16) -> Vec<String> {
         let workload = self.workload.as_deref();
         let linked = self.environment.keys().filter_map(|variable| {
             let name = variable.strip_suffix("_SERVICE_HOST")?;
@@ -71,7 +71,7 @@ impl Pod {
         let linked = prefixed.iter().chain(similar).map(String::as_str);
         let names = workload.into_iter().chain([conventional]).chain(linked);
         let mut candidates = Vec::new();
-        for address in names.filter_map(|name| self.address(name, grpc_port)) {
+        for address in names.filter_map(|name| self.service_address(name, grpc_port)) {
             if candidates.len() < SERVICE_CANDIDATES_MAX && !candidates.contains(&address) {
                 candidates.push(address);
             }
@@ -83,7 +83,7 @@ impl Pod {
     pub(super) fn services_from_dns(&self, names: &[String], grpc_port: u16) -> Vec<String> {
         let service = |name: &String| match name.split('.').collect::<Vec<_>>()[..] {
             [_endpoint, service, namespace, "svc", ..] if Some(namespace) == self.namespace.as_deref() => {
-                self.address(service, grpc_port)
+                self.service_address(service, grpc_port)
             }
             _ => None,
         };
@@ -98,7 +98,7 @@ impl Pod {
     }
 
     /// Returns the address of `service` for rate limit calls, or `None` if its link shows that it has no such port.
-    pub(super) fn address(&self, service: &str, grpc_port: u16) -> Option<String> {
+    pub(super) fn service_address(&self, service: &str, grpc_port: u16) -> Option<String> {
         let prefix = service_link_prefix(service);
         let port_variable = format!("{prefix}_PORT_{grpc_port}_TCP");
         let has_port = self.environment.contains_key(&port_variable);
@@ -118,10 +118,10 @@ fn service_link_prefix(service: &str) -> String {
 }
 
 /// Parses `NAME-HASH-SUFFIX` of a Deployment, `NAME-SUFFIX` of a DaemonSet and `NAME-ORDINAL` of a StatefulSet.
-fn workload(pod_name: &str) -> Option<&str> {
+fn parse_workload_name(pod_name: &str) -> Option<&str> {
     let is_in = |text: &str, alphabet: &str| text.chars().all(|character| alphabet.contains(character));
     let (owner, suffix) = pod_name.rsplit_once('-')?;
-    if suffix.len() != 5 || !is_in(suffix, SUFFIX_ALPHABET) {
+    if suffix.len() != 5 || !is_in(suffix, NAME_SUFFIX_ALPHABET) {
         return suffix.parse::<u16>().ok().map(|_| owner);
     }
     match owner.rsplit_once('-') {
@@ -138,7 +138,7 @@ pub(super) mod tests {
     const RESOLV_CONF: &str = "nameserver 10.96.0.10\nsearch edge.svc.cluster.local svc.cluster.local\n";
 
     /// A pod in the namespace `edge`. Each of `services` has a name, a port name and a port.
-    pub(in crate::standalone) fn pod(name: &str, services: &[(&str, &str, u16)]) -> Pod {
+    pub(in crate::standalone) fn build_pod(name: &str, services: &[(&str, &str, u16)]) -> Pod {
         let links = services.iter().flat_map(|(service, port_name, port)| {
             let (service, port_name) = (service_link_prefix(service), service_link_prefix(port_name));
             [
@@ -164,7 +164,7 @@ pub(super) mod tests {
             ("ratelimit-local", ""),
             (&truncated, ""),
         ] {
-            assert_eq!(pod(name, &[]).workload_id(), expected, "{name}");
+            assert_eq!(build_pod(name, &[]).workload_id(), expected, "{name}");
         }
         let host_network = "# Kubernetes-managed hosts file (host network).\n";
         for (resolv_conf, hosts) in [(RESOLV_CONF, host_network), ("search example.com\n", "")] {
@@ -185,17 +185,20 @@ pub(super) mod tests {
             ("shop", "grpc", 8081),
         ];
         assert_eq!(
-            pod("rls-0", &services).candidates("ratelimit", 8081),
+            build_pod("rls-0", &services).candidate_services("ratelimit", 8081),
             ["ratelimit:8081", "rls-svc:8081", "limiter:81"]
         );
         assert_eq!(
-            pod("rls-0", &[]).candidates("ratelimit", 81),
+            build_pod("rls-0", &[]).candidate_services("ratelimit", 81),
             ["rls:81", "ratelimit:81"]
         );
-        assert_eq!(Pod::default().candidates("ratelimit", 81), ["ratelimit:81"]);
+        assert_eq!(
+            Pod::default().candidate_services("ratelimit", 81),
+            ["ratelimit:81"]
+        );
         let names: Vec<_> = (0..20).map(|number| format!("limit-{number}")).collect();
         let many: Vec<_> = names.iter().map(|name| (name.as_str(), "grpc", 81)).collect();
-        let candidates = pod("rls-0", &many).candidates("ratelimit", 81);
+        let candidates = build_pod("rls-0", &many).candidate_services("ratelimit", 81);
         assert_eq!(
             (candidates.len(), candidates[0].as_str()),
             (SERVICE_CANDIDATES_MAX, "rls:81")
@@ -210,7 +213,7 @@ pub(super) mod tests {
             "10-244-1-5.quota.other.svc.cluster.local.",
             "ip-10-244-1-5.ec2.internal.",
         ];
-        let pod = pod("rls-0", &[("metrics", "http", 9090)]);
+        let pod = build_pod("rls-0", &[("metrics", "http", 9090)]);
         assert_eq!(
             pod.services_from_dns(&names.map(str::to_owned), 8081),
             ["quota:8081"]

@@ -10,23 +10,26 @@ use weir_ratelimit_service::RatelimitMetrics;
 use weir_telemetry::metrics::{Metric, MetricKind};
 
 use crate::admin::limit_metrics::LimitStats;
-use crate::admin::occupancy_metrics::Occupancy;
+use crate::admin::occupancy_metrics::OccupancyGauges;
 
 const PAGE_PATH: &str = "docs/metrics.md";
 const BEGIN_MARKER: &str = "<!-- metrics -->\n";
 const END_MARKER: &str = "<!-- end -->";
 
 /// The environment variable that makes the test rewrite the page. `scripts/reference` sets it.
-const WRITE_VARIABLE: &str = "WEIR_WRITE_REFERENCE";
+const REWRITE_PAGE_ENV_VAR: &str = "WEIR_WRITE_REFERENCE";
 
 #[test]
 fn the_page_lists_every_metric_as_it_is_exposed() {
-    let page = read();
+    let page = read_page();
     let (before, rest) = page.split_once(BEGIN_MARKER).expect("a mark before the table");
     let (_, after) = rest.split_once(END_MARKER).expect("a mark behind the table");
-    let renewed = format!("{before}{BEGIN_MARKER}{}{END_MARKER}{after}", table());
-    if std::env::var_os(WRITE_VARIABLE).is_some() {
-        std::fs::write(path(), renewed).unwrap();
+    let renewed = format!(
+        "{before}{BEGIN_MARKER}{}{END_MARKER}{after}",
+        render_metrics_table()
+    );
+    if std::env::var_os(REWRITE_PAGE_ENV_VAR).is_some() {
+        std::fs::write(page_path(), renewed).unwrap();
     } else {
         assert!(
             page == renewed,
@@ -37,7 +40,7 @@ fn the_page_lists_every_metric_as_it_is_exposed() {
 
 /// Returns the metrics in `scrape` that the page does not list.
 pub(super) fn undocumented_metrics(scrape: &str) -> Vec<&str> {
-    let page = read();
+    let page = read_page();
     let types = scrape.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let names = types.filter_map(|line| line.split(' ').next());
     let has_row = |name: &str| ["", "_total"].map(|suffix| format!("\n| `{name}{suffix}` |"));
@@ -46,21 +49,21 @@ pub(super) fn undocumented_metrics(scrape: &str) -> Vec<&str> {
         .collect()
 }
 
-fn table() -> String {
+fn render_metrics_table() -> String {
     let mut rows = vec!["| Metric | Type | Labels | Description |\n|---|---|---|---|\n".to_owned()];
-    rows.extend(Metrics::TABLES.into_iter().flatten().map(row));
-    rows.extend(Monitor::METRICS.iter().map(row));
-    rows.extend(LimitStats::METRICS.iter().map(row));
-    rows.extend(LeaseStats::METRICS.iter().map(row));
-    rows.extend(Occupancy::METRICS.iter().map(row));
-    rows.extend(CapacityStats::METRICS.iter().map(row));
-    rows.extend(ProxyMetrics::METRICS.iter().map(row));
-    rows.extend(RatelimitMetrics::METRICS.iter().map(row));
-    rows.extend(ApiserverMetrics::METRICS.iter().map(row));
+    rows.extend(Metrics::TABLES.into_iter().flatten().map(render_metric_row));
+    rows.extend(Monitor::METRICS.iter().map(render_metric_row));
+    rows.extend(LimitStats::METRICS.iter().map(render_metric_row));
+    rows.extend(LeaseStats::METRICS.iter().map(render_metric_row));
+    rows.extend(OccupancyGauges::METRICS.iter().map(render_metric_row));
+    rows.extend(CapacityStats::METRICS.iter().map(render_metric_row));
+    rows.extend(ProxyMetrics::METRICS.iter().map(render_metric_row));
+    rows.extend(RatelimitMetrics::METRICS.iter().map(render_metric_row));
+    rows.extend(ApiserverMetrics::METRICS.iter().map(render_metric_row));
     rows.concat()
 }
 
-fn row<S>(metric: &Metric<S>) -> String {
+fn render_metric_row<S>(metric: &Metric<S>) -> String {
     let Metric { name, help, .. } = metric;
     let (kind, suffix) = match metric.kind {
         MetricKind::Gauge => ("gauge", ""),
@@ -72,12 +75,12 @@ fn row<S>(metric: &Metric<S>) -> String {
     format!("| `weir_{name}{suffix}` | {kind} | {labels} | {help} |\n")
 }
 
-fn path() -> PathBuf {
+fn page_path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../..")
         .join(PAGE_PATH)
 }
 
-fn read() -> String {
-    std::fs::read_to_string(path()).expect("the manual is in the repository")
+fn read_page() -> String {
+    std::fs::read_to_string(page_path()).expect("the manual is in the repository")
 }

@@ -25,7 +25,7 @@ use weir_config::{Config, HostInfo, Layer, Origin};
 use super::*;
 
 /// The timeout for a condition, which only a failing test reaches.
-const DEADLINE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn block_on(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -33,7 +33,7 @@ fn block_on(test: impl Future<Output = ()>) {
 }
 
 /// Returns the configuration of a node on free ports. `more` has additional flags of `weir run`, each with a value.
-fn config(node: &str, upstream: SocketAddr, more: &[&str]) -> Config {
+fn build_node_config(node: &str, upstream: SocketAddr, more: &[&str]) -> Config {
     let flag = |flag| Origin::Flag { flag, variable: "" };
     let mut layer = Layer::default();
     for (path, value) in [
@@ -66,13 +66,13 @@ fn config(node: &str, upstream: SocketAddr, more: &[&str]) -> Config {
 
 /// An upstream that counts its requests, and delays each response until `gate` is notified.
 #[derive(Default)]
-struct Upstream {
-    requests: AtomicU64,
+struct MockUpstream {
+    request_count: AtomicU64,
     request_arrived: Notify,
     response_gate: Option<Notify>,
 }
 
-impl Upstream {
+impl MockUpstream {
     async fn start(self: &Arc<Self>) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -93,7 +93,7 @@ impl Upstream {
     }
 
     async fn answer(&self) -> Response<Full<Bytes>> {
-        self.requests.fetch_add(1, SeqCst);
+        self.request_count.fetch_add(1, SeqCst);
         self.request_arrived.notify_one();
         if let Some(gate) = &self.response_gate {
             gate.notified().await;
@@ -111,7 +111,7 @@ async fn get_status(address: SocketAddr, path: &str) -> StatusCode {
         .status
 }
 
-async fn json<T: serde::de::DeserializeOwned>(address: SocketAddr, path: &str) -> T {
+async fn get_json<T: serde::de::DeserializeOwned>(address: SocketAddr, path: &str) -> T {
     Client::new(&address.to_string())
         .unwrap()
         .get(path)
@@ -121,28 +121,34 @@ async fn json<T: serde::de::DeserializeOwned>(address: SocketAddr, path: &str) -
         .unwrap()
 }
 
-/// Polls until `condition` is true, and panics after [`DEADLINE`].
+/// Polls until `condition` is true, and panics after [`WAIT_TIMEOUT`].
 async fn eventually(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let polling = async {
         while !condition().await {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    let outcome = tokio::time::timeout(DEADLINE, polling).await;
-    assert!(outcome.is_ok(), "not after {DEADLINE:?}: {description}");
+    let outcome = tokio::time::timeout(WAIT_TIMEOUT, polling).await;
+    assert!(outcome.is_ok(), "not after {WAIT_TIMEOUT:?}: {description}");
 }
 
-async fn start_pair(upstream: SocketAddr, limit: &str) -> (Gateway, Gateway) {
-    let a = Gateway::start(config("a", upstream, &["--limit", limit, "--limit-by", "all"]))
+async fn start_two_gateways(upstream: SocketAddr, limit: &str) -> (Gateway, Gateway) {
+    let a = Gateway::start(build_node_config(
+        "a",
+        upstream,
+        &["--limit", limit, "--limit-by", "all"],
+    ))
+    .await
+    .unwrap();
+    let seed = a.bound_addresses().gossip.to_string();
+    let more = ["--limit", limit, "--limit-by", "all", "--seed", &seed];
+    let b = Gateway::start(build_node_config("b", upstream, &more))
         .await
         .unwrap();
-    let seed = a.addresses().gossip.to_string();
-    let more = ["--limit", limit, "--limit-by", "all", "--seed", &seed];
-    let b = Gateway::start(config("b", upstream, &more)).await.unwrap();
     for gateway in [&a, &b] {
-        let admin = gateway.addresses().admin;
+        let admin = gateway.bound_addresses().admin;
         eventually("each node is ready and sees the other", async || {
-            let peers: PeersView = json(admin, "/v1/peers").await;
+            let peers: PeersView = get_json(admin, "/v1/peers").await;
             let live = peers.peers.iter().filter(|peer| peer.state == NodeState::Live);
             peers.this.ready && live.count() == 1
         })
@@ -154,10 +160,10 @@ async fn start_pair(upstream: SocketAddr, limit: &str) -> (Gateway, Gateway) {
 #[test]
 fn two_gateways_keep_one_limit_and_show_how_it_was_used() {
     block_on(async {
-        let upstream = Arc::new(Upstream::default());
+        let upstream = Arc::new(MockUpstream::default());
         // A year keeps the end of a window out of the test.
-        let (a, b) = start_pair(upstream.start().await, "5/year").await;
-        let nodes = [&a, &b].map(Gateway::addresses);
+        let (a, b) = start_two_gateways(upstream.start().await, "5/year").await;
+        let nodes = [&a, &b].map(Gateway::bound_addresses);
         let mut statuses = Vec::new();
         for turn in 0..10 {
             statuses.push(get_status(nodes[turn % 2].listen[0], "/").await.as_u16());
@@ -165,15 +171,15 @@ fn two_gateways_keep_one_limit_and_show_how_it_was_used() {
             // How soon a count arrives is up to the scheduler; that it arrives is not.
             let other = nodes[(turn + 1) % 2].admin;
             eventually("the other node knows the count", async || {
-                let limits: LimitsView = json(other, "/v1/limits").await;
+                let limits: LimitsView = get_json(other, "/v1/limits").await;
                 limits.limits.first().is_some_and(|limit| limit.total == admitted)
             })
             .await;
         }
         assert_eq!(statuses, [200, 200, 200, 200, 200, 429, 429, 429, 429, 429]);
-        assert_eq!(upstream.requests.load(SeqCst), 5);
+        assert_eq!(upstream.request_count.load(SeqCst), 5);
 
-        let limits: LimitsView = json(b.addresses().admin, "/v1/limits").await;
+        let limits: LimitsView = get_json(b.bound_addresses().admin, "/v1/limits").await;
         let [limit] = &limits.limits[..] else {
             panic!("one key was used, not {limits:?}")
         };
@@ -188,13 +194,13 @@ fn two_gateways_keep_one_limit_and_show_how_it_was_used() {
             .collect();
         assert_eq!(by_node, [(Some("a"), 3), (Some("b"), 2)]);
 
-        let peers: PeersView = json(a.addresses().admin, "/v1/peers").await;
+        let peers: PeersView = get_json(a.bound_addresses().admin, "/v1/peers").await;
         assert!(peers.peers[0].config_matches, "{peers:?}");
         assert_eq!(
             peers.peers[0].admin_address,
-            Some(b.addresses().admin.to_string())
+            Some(b.bound_addresses().admin.to_string())
         );
-        let metrics = Client::new(&a.addresses().admin.to_string())
+        let metrics = Client::new(&a.bound_addresses().admin.to_string())
             .unwrap()
             .get("/metrics")
             .await
@@ -220,9 +226,9 @@ fn two_gateways_keep_one_limit_and_show_how_it_was_used() {
 #[test]
 fn a_mode_set_at_one_gateway_comes_into_force_at_the_other() {
     block_on(async {
-        let upstream = Arc::new(Upstream::default());
-        let (a, b) = start_pair(upstream.start().await, "1/year").await;
-        let admin = a.addresses().admin.to_string();
+        let upstream = Arc::new(MockUpstream::default());
+        let (a, b) = start_two_gateways(upstream.start().await, "1/year").await;
+        let admin = a.bound_addresses().admin.to_string();
         let put = |mode| {
             request(
                 Method::PUT,
@@ -241,13 +247,13 @@ fn a_mode_set_at_one_gateway_comes_into_force_at_the_other() {
         );
         assert_eq!(put("local").await.unwrap().status, StatusCode::OK);
         eventually("both nodes are in local mode", async || {
-            let peers: PeersView = json(b.addresses().admin, "/v1/peers").await;
+            let peers: PeersView = get_json(b.bound_addresses().admin, "/v1/peers").await;
             let modes = [peers.this.node.mode, peers.peers[0].mode];
             modes == [Some(weir_core::SyncMode::Local); 2]
         })
         .await;
         for gateway in [&a, &b] {
-            let listen = gateway.addresses().listen[0];
+            let listen = gateway.bound_addresses().listen[0];
             assert_eq!(get_status(listen, "/").await, StatusCode::OK);
             assert_eq!(get_status(listen, "/").await, StatusCode::TOO_MANY_REQUESTS);
         }
@@ -259,14 +265,14 @@ fn a_mode_set_at_one_gateway_comes_into_force_at_the_other() {
 #[test]
 fn a_stop_shows_at_readiness_and_waits_for_the_request_in_flight() {
     block_on(async {
-        let upstream = Arc::new(Upstream {
+        let upstream = Arc::new(MockUpstream {
             response_gate: Some(Notify::new()),
-            ..Upstream::default()
+            ..MockUpstream::default()
         });
-        let gateway = Gateway::start(config("a", upstream.start().await, &[]))
+        let gateway = Gateway::start(build_node_config("a", upstream.start().await, &[]))
             .await
             .unwrap();
-        let Addresses { listen, admin, .. } = gateway.addresses().clone();
+        let BoundAddresses { listen, admin, .. } = gateway.bound_addresses().clone();
         let in_flight = tokio::spawn(async move { get_status(listen[0], "/").await });
         upstream.request_arrived.notified().await;
         eventually("it is ready", async || {
@@ -292,10 +298,10 @@ fn a_stop_shows_at_readiness_and_waits_for_the_request_in_flight() {
 #[test]
 fn a_node_that_retires_is_not_ready_and_serves_on() {
     block_on(async {
-        let upstream = Arc::new(Upstream::default());
-        let config = config("a", upstream.start().await, &["--drain-delay", "1h"]);
+        let upstream = Arc::new(MockUpstream::default());
+        let config = build_node_config("a", upstream.start().await, &["--drain-delay", "1h"]);
         let gateway = Gateway::start(config).await.unwrap();
-        let Addresses { listen, admin, .. } = gateway.addresses().clone();
+        let BoundAddresses { listen, admin, .. } = gateway.bound_addresses().clone();
         let looking = async {
             eventually("readiness is gone", async || {
                 get_status(admin, "/readyz").await == StatusCode::SERVICE_UNAVAILABLE
@@ -316,31 +322,31 @@ fn a_node_that_retires_is_not_ready_and_serves_on() {
 #[test]
 fn after_a_reload_a_node_and_its_peers_say_where_it_listens_then() {
     block_on(async {
-        let upstream = Arc::new(Upstream::default());
+        let upstream = Arc::new(MockUpstream::default());
         let target = upstream.start().await;
-        let (mut a, b) = start_pair(target, "100/year").await;
-        let former = a.addresses().listen[0];
-        let mut two = config("a", target, &["--limit", "100/year", "--limit-by", "all"]);
+        let (mut a, b) = start_two_gateways(target, "100/year").await;
+        let former = a.bound_addresses().listen[0];
+        let mut two = build_node_config("a", target, &["--limit", "100/year", "--limit-by", "all"]);
         two.listen = ["127.0.0.1:0", "127.0.0.1:0"]
             .map(|any| any.parse::<SocketAddr>().unwrap().into())
             .to_vec();
         let mut none = two.clone();
         none.listen.clear();
-        let Addresses { admin, .. } = a.addresses().clone();
+        let BoundAddresses { admin, .. } = a.bound_addresses().clone();
         for config in [two, none] {
             let count = config.listen.len();
             let load: ConfigLoader = Arc::new(move || Ok(config.clone()));
             assert!(a.reload(&load).await);
-            let listen = a.addresses().listen.clone();
+            let listen = a.bound_addresses().listen.clone();
             assert_eq!(listen.len(), count);
             for address in &listen {
                 assert_eq!(get_status(*address, "/").await, StatusCode::OK);
             }
-            let shown: serde_json::Value = json(admin, "/v1/config").await;
+            let shown: serde_json::Value = get_json(admin, "/v1/config").await;
             assert_eq!(shown["listen"], serde_json::json!(listen));
             let first = listen.first().map(ToString::to_string);
             eventually("the peer knows", async || {
-                let view: PeersView = json(b.addresses().admin, "/v1/peers").await;
+                let view: PeersView = get_json(b.bound_addresses().admin, "/v1/peers").await;
                 view.peers[0].listen_address == first
             })
             .await;
@@ -362,7 +368,7 @@ fn an_address_in_use_is_named_and_leaves_nothing_running() {
         let tcp = taken.local_addr().unwrap().to_string();
         let udp = taken_udp.local_addr().unwrap().to_string();
         for (flag, address) in [("--listen", &tcp), ("--admin", &tcp), ("--gossip", &udp)] {
-            let mut config = config("a", "127.0.0.1:9".parse().unwrap(), &[]);
+            let mut config = build_node_config("a", "127.0.0.1:9".parse().unwrap(), &[]);
             let address: SocketAddr = address.parse().unwrap();
             match flag {
                 "--listen" => config.listen = vec![address.into()],
@@ -381,13 +387,13 @@ fn an_address_in_use_is_named_and_leaves_nothing_running() {
 #[test]
 fn a_lone_gateway_in_bounded_mode_has_the_whole_limit_and_says_so() {
     block_on(async {
-        let upstream = Arc::new(Upstream::default());
-        let mut config = config("a", upstream.start().await, &["--limit", "5/year"]);
+        let upstream = Arc::new(MockUpstream::default());
+        let mut config = build_node_config("a", upstream.start().await, &["--limit", "5/year"]);
         config.limits.rules[0].mode = Some(weir_core::SyncMode::Bounded);
         config.cluster.join_grace = Duration::from_millis(100);
         let gateway = Gateway::start(config).await.unwrap();
-        let Addresses { listen, admin, .. } = gateway.addresses().clone();
-        let roster = async || json::<RosterView>(admin, "/v1/roster").await;
+        let BoundAddresses { listen, admin, .. } = gateway.bound_addresses().clone();
+        let roster = async || get_json::<RosterView>(admin, "/v1/roster").await;
         eventually("it has its share", async || {
             roster().await.shares.iter().any(|share| share.members == Some(1))
         })
@@ -397,7 +403,7 @@ fn a_lone_gateway_in_bounded_mode_has_the_whole_limit_and_says_so() {
             statuses.push(get_status(listen[0], "/").await.as_u16());
         }
         assert_eq!(statuses, [200, 200, 200, 200, 200, 429, 429, 429]);
-        assert_eq!(upstream.requests.load(SeqCst), 5);
+        assert_eq!(upstream.request_count.load(SeqCst), 5);
         let roster = roster().await;
         assert!(roster.bounded && roster.members.len() == 1, "{roster:?}");
         let admin = admin.to_string();
@@ -416,11 +422,11 @@ fn a_lone_gateway_in_bounded_mode_has_the_whole_limit_and_says_so() {
 #[test]
 fn the_tokens_of_a_stopped_gateway_are_spent_by_its_successor_within_the_same_window() {
     block_on(async {
-        let upstream = Arc::new(Upstream::default());
+        let upstream = Arc::new(MockUpstream::default());
         let target = upstream.start().await;
         let bounded = |node, more: &[&str]| {
             let limits = ["--limit", "5/year", "--limit-by", "all"];
-            let mut config = config(node, target, &[&limits, more].concat());
+            let mut config = build_node_config(node, target, &[&limits, more].concat());
             config.limits.rules[0].mode = Some(weir_core::SyncMode::Bounded);
             // By short windows a joiner becomes active, and so may inherit.
             let mut short = config.limits.rules[0].clone();
@@ -434,7 +440,7 @@ fn the_tokens_of_a_stopped_gateway_are_spent_by_its_successor_within_the_same_wi
             .await
             .unwrap();
         let shared_by = async |gateway: &Gateway, period: &str| {
-            let roster: RosterView = json(gateway.addresses().admin, "/v1/roster").await;
+            let roster: RosterView = get_json(gateway.bound_addresses().admin, "/v1/roster").await;
             let share = roster.shares.iter().find(|share| share.period == period);
             share.and_then(|share| share.members)
         };
@@ -442,7 +448,7 @@ fn the_tokens_of_a_stopped_gateway_are_spent_by_its_successor_within_the_same_wi
             shared_by(&a, "year").await == Some(1)
         })
         .await;
-        let seed = a.addresses().gossip.to_string();
+        let seed = a.bound_addresses().gossip.to_string();
         let b = Gateway::start(bounded("b", &["--seed", &seed])).await.unwrap();
         eventually("both share seconds", async || {
             shared_by(&a, "second").await == Some(2) && shared_by(&b, "second").await == Some(2)
@@ -450,24 +456,27 @@ fn the_tokens_of_a_stopped_gateway_are_spent_by_its_successor_within_the_same_wi
         .await;
         assert_eq!(shared_by(&b, "year").await, None, "it joined within it");
         eventually("the joiner has learned the counts", async || {
-            get_status(b.addresses().admin, "/readyz").await == StatusCode::OK
+            get_status(b.bound_addresses().admin, "/readyz").await == StatusCode::OK
         })
         .await;
         for _ in 0..2 {
-            assert_eq!(get_status(a.addresses().listen[0], "/").await, StatusCode::OK);
+            assert_eq!(
+                get_status(a.bound_addresses().listen[0], "/").await,
+                StatusCode::OK
+            );
         }
         a.stop().await;
-        let roster: RosterView = json(b.addresses().admin, "/v1/roster").await;
+        let roster: RosterView = get_json(b.bound_addresses().admin, "/v1/roster").await;
         assert!(
             roster.inherited.iter().any(|replica| replica.starts_with("a/")),
             "{roster:?}"
         );
         let mut statuses = Vec::new();
         for _ in 0..6 {
-            statuses.push(get_status(b.addresses().listen[0], "/").await.as_u16());
+            statuses.push(get_status(b.bound_addresses().listen[0], "/").await.as_u16());
         }
         assert_eq!(statuses, [200, 200, 200, 429, 429, 429]);
-        assert_eq!(upstream.requests.load(SeqCst), 5);
+        assert_eq!(upstream.request_count.load(SeqCst), 5);
         b.stop().await;
     });
 }
@@ -484,23 +493,23 @@ fn the_rate_limit_service_of_a_gateway_follows_its_configuration_and_is_measured
     };
     block_on(async {
         let mut gateway = Gateway::start(yaml("1/year").unwrap()).await.unwrap();
-        let service = gateway.addresses().ratelimit.unwrap();
+        let service = gateway.bound_addresses().ratelimit.unwrap();
         assert!(
-            banner::listening_line(&gateway.config.load(), gateway.addresses())
+            banner::listening_line(&gateway.config.load(), gateway.bound_addresses())
                 .contains(&format!(", ratelimit {service}, mode"))
         );
         let question = "/v1/check?domain=edge&entry=k:v";
         assert_eq!(get_status(service, question).await, StatusCode::OK);
         assert_eq!(get_status(service, question).await, StatusCode::TOO_MANY_REQUESTS);
         // It has no routes, and what it is asked about is nobody's request.
-        let listen = gateway.addresses().listen[0];
+        let listen = gateway.bound_addresses().listen[0];
         assert_eq!(get_status(listen, "/").await, StatusCode::NOT_FOUND);
         let load: ConfigLoader = Arc::new(move || yaml("2/year"));
         assert!(gateway.reload(&load).await);
         assert_eq!(get_status(service, question).await, StatusCode::OK);
         assert_eq!(get_status(service, question).await, StatusCode::TOO_MANY_REQUESTS);
-        let admin = gateway.addresses().admin;
-        let limits: LimitsView = json(admin, "/v1/limits").await;
+        let admin = gateway.bound_addresses().admin;
+        let limits: LimitsView = get_json(admin, "/v1/limits").await;
         let shown = &limits.limits[0];
         let said = (
             shown.rule.as_deref(),
@@ -532,7 +541,7 @@ fn thread_cpu_time() -> Duration {
 
 #[test]
 fn a_reload_takes_less_of_the_thread_of_the_admin_api_than_one_copy_of_all_consumers() {
-    let mut config = config("a", "127.0.0.1:9".parse().unwrap(), &[]);
+    let mut config = build_node_config("a", "127.0.0.1:9".parse().unwrap(), &[]);
     let consumer = |number: u32| Consumer {
         name: format!("c{number}"),
         id: None,

@@ -58,7 +58,7 @@ pub enum ResolveError {
     NoRecords,
     /// No name server gave a definite answer.
     #[error("{0}")]
-    Failed(String),
+    QueryFailed(String),
 }
 
 /// The result of an SRV lookup.

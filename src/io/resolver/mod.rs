@@ -59,11 +59,11 @@ impl NameServers {
 
     /// Returns a resolver for the current `/etc/hosts` and `/etc/resolv.conf`.
     pub fn resolver(&mut self) -> Resolver {
-        self.resolver_with(CacheBypassFlags::default())
+        self.resolver_with_flags(CacheBypassFlags::default())
     }
 
     /// Returns a resolver that sets `flags` on its queries.
-    pub fn resolver_with(&mut self, flags: CacheBypassFlags) -> Resolver {
+    pub fn resolver_with_flags(&mut self, flags: CacheBypassFlags) -> Resolver {
         if self.system.take_if(|system| system.has_changed()).is_some() {
             self.resolvers.clear();
         }
@@ -94,7 +94,7 @@ pub async fn look_up(
         });
     }
     // Both families come from one server. Otherwise a private IPv4 address could be mixed with a public IPv6 address.
-    let found = resolver.search(name, |client, name| async move {
+    let found = resolver.query_with_search_domains(name, |client, name| async move {
         let (v4, v6) = tokio::join!(
             client.lookup(name.clone(), RecordType::A),
             client.lookup(name, RecordType::AAAA)
@@ -110,7 +110,7 @@ pub async fn look_up(
 /// It has none, or no name server gave a definite answer.
 pub async fn look_up_names(resolver: &Resolver, address: IpAddr) -> Result<Vec<String>, ResolveError> {
     let reverse = Name::from(address).to_string();
-    let found = resolver.search(&reverse, |client, name| async move {
+    let found = resolver.query_with_search_domains(&reverse, |client, name| async move {
         Ok(client.lookup(name, RecordType::PTR).await?)
     });
     let found = found.await?;
@@ -142,7 +142,7 @@ fn merge_lookups(
     if addresses.is_empty() {
         return Err(match failure {
             None => search::QueryError::NoRecords,
-            Some((_, error)) if failures.is_empty() => search::QueryError::Incomplete(error),
+            Some((_, error)) if failures.is_empty() => search::QueryError::OneFamilyFailed(error),
             Some((_, error)) => error.into(),
         });
     }

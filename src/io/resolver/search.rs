@@ -24,11 +24,11 @@ type Client = hickory_resolver::Resolver<CacheBypassProvider>;
 pub struct Resolver {
     system: Arc<SystemConfig>,
     /// The name servers, or the error from setting them up, which does not affect names in `/etc/hosts`.
-    servers: Arc<Result<Servers, String>>,
+    servers: Arc<Result<NameServerClients, String>>,
 }
 
 #[derive(Debug)]
-struct Servers {
+struct NameServerClients {
     clients: Vec<Client>,
     search_domains: Vec<Name>,
     ndots: usize,
@@ -40,9 +40,9 @@ pub(super) enum QueryError {
     /// The name has no such records. Other servers are not queried.
     NoRecords,
     /// One address family has no records, and the query for the other failed. Other servers are not queried.
-    Incomplete(NetError),
+    OneFamilyFailed(NetError),
     /// The server responded with an error, such as SERVFAIL or REFUSED.
-    Rejected(NetError),
+    ErrorResponse(NetError),
     /// The server did not respond.
     Unreachable(NetError),
 }
@@ -51,7 +51,7 @@ impl From<NetError> for QueryError {
     fn from(error: NetError) -> Self {
         match error {
             _ if error.is_no_records_found() => Self::NoRecords,
-            NetError::Dns(_) => Self::Rejected(error),
+            NetError::Dns(_) => Self::ErrorResponse(error),
             _ => Self::Unreachable(error),
         }
     }
@@ -71,7 +71,8 @@ impl Resolver {
                 ..ResolvConf::default()
             }),
         };
-        let servers = dns.and_then(|dns| Servers::new(dns, retry, flags).map_err(|error| error.to_string()));
+        let servers =
+            dns.and_then(|dns| NameServerClients::new(dns, retry, flags).map_err(|error| error.to_string()));
         Self {
             system: Arc::clone(system),
             servers: Arc::new(servers),
@@ -85,7 +86,7 @@ impl Resolver {
     }
 
     /// Runs `query` for each search candidate of `name` until one has records.
-    pub(super) async fn search<'r, T, F>(
+    pub(super) async fn query_with_search_domains<'r, T, F>(
         &'r self,
         name: &str,
         query: impl Fn(&'r Client, Name) -> F,
@@ -94,13 +95,14 @@ impl Resolver {
         F: Future<Output = Result<T, QueryError>>,
     {
         let servers = self.servers.as_ref().as_ref();
-        let servers =
-            servers.map_err(|error| ResolveError::Failed(format!("no DNS server available: {error}")))?;
+        let servers = servers
+            .map_err(|error| ResolveError::QueryFailed(format!("no DNS server available: {error}")))?;
         // Containers have names with underscores.
-        let name = Name::from_str_relaxed(name).map_err(|error| ResolveError::Failed(error.to_string()))?;
+        let name =
+            Name::from_str_relaxed(name).map_err(|error| ResolveError::QueryFailed(error.to_string()))?;
         let mut clients: Vec<_> = servers.clients.iter().collect();
         let (mut failure, mut skips_domains) = (None, false);
-        for candidate in servers.candidates(&name) {
+        for candidate in servers.candidate_names(&name) {
             let has_domain = candidate.num_labels() > name.num_labels();
             if has_domain && skips_domains {
                 continue;
@@ -112,7 +114,7 @@ impl Resolver {
             {
                 Ok(found) => return Ok(found),
                 Err(QueryError::NoRecords) => continue,
-                Err(QueryError::Incomplete(error) | QueryError::Rejected(error)) => error,
+                Err(QueryError::OneFamilyFailed(error) | QueryError::ErrorResponse(error)) => error,
                 Err(QueryError::Unreachable(error)) => {
                     skips_domains |= has_domain;
                     error
@@ -121,7 +123,7 @@ impl Resolver {
             failure.get_or_insert(error);
         }
         Err(failure.map_or(ResolveError::NoRecords, |error| {
-            ResolveError::Failed(error.to_string())
+            ResolveError::QueryFailed(error.to_string())
         }))
     }
 }
@@ -141,18 +143,18 @@ where
         match query(client).await {
             Err(unreachable @ QueryError::Unreachable(_)) => {
                 clients.sort_by_key(|other| std::ptr::eq(*other, client));
-                if !matches!(miss, QueryError::Rejected(_)) {
+                if !matches!(miss, QueryError::ErrorResponse(_)) {
                     miss = unreachable;
                 }
             }
-            Err(rejected @ QueryError::Rejected(_)) => miss = rejected,
+            Err(rejected @ QueryError::ErrorResponse(_)) => miss = rejected,
             definite => return definite,
         }
     }
     Err(miss)
 }
 
-impl Servers {
+impl NameServerClients {
     fn new(dns: ResolvConf, retry: Option<RetryPolicy>, flags: CacheBypassFlags) -> Result<Self, NetError> {
         let ResolvConf {
             servers,
@@ -172,7 +174,7 @@ impl Servers {
     }
 
     /// Returns the fully qualified names to try for `name`, in order.
-    fn candidates(&self, name: &Name) -> Vec<Name> {
+    fn candidate_names(&self, name: &Name) -> Vec<Name> {
         let mut absolute = name.clone();
         absolute.set_fqdn(true);
         if name.is_fqdn() || name.is_localhost() {

@@ -24,7 +24,7 @@ pub async fn look_up_targets(
     if resolver.static_addresses(name).is_some() {
         return Ok(None);
     }
-    let found = resolver.search(name, |client, name| async move {
+    let found = resolver.query_with_search_domains(name, |client, name| async move {
         Ok(client.lookup(name, RecordType::SRV).await?)
     });
     let found = match found.await {
@@ -62,7 +62,7 @@ pub async fn look_up_targets(
         let (port, priority, weight) = (srv.port, srv.priority, srv.weight);
         lookups.spawn(async move {
             let (addresses, ttl, failed) = match given.is_empty() {
-                true => look_up_with_fallback(&resolver, &host, known).await,
+                true => look_up_or_keep_known(&resolver, &host, known).await,
                 false => (given, Duration::MAX, None),
             };
             let addresses = addresses
@@ -88,7 +88,7 @@ pub async fn look_up_targets(
     };
     for (target, ttl, failed) in lookups.join_all().await {
         all.ttl = all.ttl.min(ttl);
-        if !matches!(all.error, Some(ResolveError::Failed(_))) {
+        if !matches!(all.error, Some(ResolveError::QueryFailed(_))) {
             all.error = failed.or(all.error);
         }
         all.targets
@@ -98,15 +98,15 @@ pub async fn look_up_targets(
 }
 
 /// Returns the addresses of `host`, their time to live, and the reason if some are from `known`.
-async fn look_up_with_fallback(
+async fn look_up_or_keep_known(
     resolver: &Resolver,
     host: &str,
     known: Vec<IpAddr>,
 ) -> (Vec<IpAddr>, Duration, Option<ResolveError>) {
-    let failure = |error| ResolveError::Failed(format!("SRV target `{host}`: {error}"));
+    let failure = |error| ResolveError::QueryFailed(format!("SRV target `{host}`: {error}"));
     match look_up(resolver, host, &known).await {
         Ok(found) => (found.addresses, found.ttl, found.error.map(failure)),
-        Err(ResolveError::Failed(error)) => (known, Duration::MAX, Some(failure(error))),
+        Err(ResolveError::QueryFailed(error)) => (known, Duration::MAX, Some(failure(error))),
         Err(ResolveError::NoRecords) => (known, Duration::MAX, Some(ResolveError::NoRecords)),
     }
 }

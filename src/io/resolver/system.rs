@@ -10,7 +10,7 @@ use hickory_resolver::system_conf::parse_resolv_conf;
 use super::hosts::Hosts;
 
 const HOSTS_PATH: &str = "/etc/hosts";
-const RESOLV_CONF: &str = "/etc/resolv.conf";
+const RESOLV_CONF_PATH: &str = "/etc/resolv.conf";
 const DNS_PORT: u16 = 53;
 
 /// The inode, size and change time of a file.
@@ -37,10 +37,10 @@ impl SystemConfig {
     pub(super) fn read() -> Self {
         let text = |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
         // Taken before the content is read, so that no change is missed.
-        let versions = versions();
+        let versions = read_file_versions();
         Self {
             file_versions: versions,
-            ..Self::parse(&text(HOSTS_PATH), &text(RESOLV_CONF))
+            ..Self::parse(&text(HOSTS_PATH), &text(RESOLV_CONF_PATH))
         }
     }
 
@@ -68,18 +68,18 @@ impl SystemConfig {
         });
         Self {
             hosts: Hosts::parse(hosts),
-            resolv_conf: dns.map_err(|error| format!("{RESOLV_CONF}: {error}")),
+            resolv_conf: dns.map_err(|error| format!("{RESOLV_CONF_PATH}: {error}")),
             file_versions: [None; 2],
         }
     }
 
     pub(super) fn has_changed(&self) -> bool {
-        self.file_versions != versions()
+        self.file_versions != read_file_versions()
     }
 }
 
-fn versions() -> [FileVersion; 2] {
-    [HOSTS_PATH, RESOLV_CONF].map(|path| {
+fn read_file_versions() -> [FileVersion; 2] {
+    [HOSTS_PATH, RESOLV_CONF_PATH].map(|path| {
         let file = std::fs::metadata(path).ok()?;
         Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
     })

@@ -22,7 +22,7 @@ const PRIVATE_IP: &str = "10.0.0.1";
 const PUBLIC_IP: &str = "192.0.2.1";
 
 /// Starts a server. Returns its address, and the names of its A queries without repetitions.
-async fn server(
+async fn start_dns_server(
     reply: impl Fn(&str, RecordType) -> Reply + Send + 'static,
 ) -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -55,7 +55,7 @@ async fn server(
     (address, names)
 }
 
-fn resolver(hosts: &str, options: &str, servers: &[SocketAddr]) -> Resolver {
+fn build_resolver(hosts: &str, options: &str, servers: &[SocketAddr]) -> Resolver {
     let mut system = SystemConfig::parse(
         hosts,
         &format!("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n{options}\n"),
@@ -64,7 +64,7 @@ fn resolver(hosts: &str, options: &str, servers: &[SocketAddr]) -> Resolver {
     Resolver::new(&Arc::new(system), &[], None, CacheBypassFlags::default())
 }
 
-async fn resolve(resolver: &Resolver, name: &str) -> String {
+async fn resolve_to_text(resolver: &Resolver, name: &str) -> String {
     let found = look_up(resolver, name, &[]).await;
     let texts = |found: ResolvedAddresses| {
         found
@@ -79,23 +79,27 @@ async fn resolve(resolver: &Resolver, name: &str) -> String {
 
 #[tokio::test]
 async fn the_hosts_file_is_first_and_final() {
-    let (dns, asked) = server(|_, _| Address("2001:db8::1")).await;
+    let (dns, asked) = start_dns_server(|_, _| Address("2001:db8::1")).await;
     let hosts = "# 10.9.9.9 billing\nbad line\n10.0.0.1 API.test my_app billing # other\n::2 billing\n";
-    let resolver = resolver(hosts, "search corp.test", &[dns]);
+    let resolver = build_resolver(hosts, "search corp.test", &[dns]);
     for name in ["api.test", "api.test.", "my_app"] {
-        assert_eq!(resolve(&resolver, name).await, PRIVATE_IP, "{name}");
+        assert_eq!(resolve_to_text(&resolver, name).await, PRIVATE_IP, "{name}");
     }
-    assert_eq!(resolve(&resolver, "billing").await, "10.0.0.1 ::2");
+    assert_eq!(resolve_to_text(&resolver, "billing").await, "10.0.0.1 ::2");
     assert!(asked.lock().unwrap().is_empty());
-    assert_eq!(resolve(&resolver, "other").await, "2001:db8::1");
+    assert_eq!(resolve_to_text(&resolver, "other").await, "2001:db8::1");
     let without_dns = Resolver::new(
         &Arc::new(SystemConfig::parse(hosts, "nameserver none")),
         &[],
         None,
         CacheBypassFlags::default(),
     );
-    assert_eq!(resolve(&without_dns, "my_app").await, PRIVATE_IP);
-    assert!(resolve(&without_dns, "other").await.contains("/etc/resolv.conf"));
+    assert_eq!(resolve_to_text(&without_dns, "my_app").await, PRIVATE_IP);
+    assert!(
+        resolve_to_text(&without_dns, "other")
+            .await
+            .contains("/etc/resolv.conf")
+    );
 }
 
 #[tokio::test]
@@ -121,10 +125,10 @@ async fn the_next_server_is_asked_only_if_the_first_is_silent_fails_or_refuses()
         ),
         (Silence, Silence, PUBLIC_IP),
     ] {
-        let (first, _) = server(move |_, kind| if kind == RecordType::A { v4 } else { v6 }).await;
-        let (second, asked) = server(|_, _| Address(PUBLIC_IP)).await;
+        let (first, _) = start_dns_server(move |_, kind| if kind == RecordType::A { v4 } else { v6 }).await;
+        let (second, asked) = start_dns_server(|_, _| Address(PUBLIC_IP)).await;
         assert_eq!(
-            resolve(&resolver("", "", &[first, second]), "app.test.").await,
+            resolve_to_text(&build_resolver("", "", &[first, second]), "app.test.").await,
             expected
         );
         assert_eq!(asked.lock().unwrap().is_empty(), expected != PUBLIC_IP);
@@ -139,9 +143,9 @@ async fn search_domains_are_tried_in_order_before_or_after_the_name_itself() {
         ("app.ns", 5, "app.ns.a.test. app.ns.b.test. app.ns."),
         ("app.ns.", 5, "app.ns."),
     ] {
-        let (dns, asked) = server(|_, _| Code(ResponseCode::NXDomain)).await;
+        let (dns, asked) = start_dns_server(|_, _| Code(ResponseCode::NXDomain)).await;
         let options = format!("domain old.test\nsearch a.test b.test\noptions ndots:{ndots}");
-        let found = look_up(&resolver("", &options, &[dns]), name, &[]).await;
+        let found = look_up(&build_resolver("", &options, &[dns]), name, &[]).await;
         assert_eq!(found.err(), Some(ResolveError::NoRecords));
         assert_eq!(asked.lock().unwrap().join(" "), expected);
     }
@@ -149,14 +153,14 @@ async fn search_domains_are_tried_in_order_before_or_after_the_name_itself() {
 
 #[tokio::test]
 async fn a_silent_server_delays_a_search_once() {
-    let (silent, asked) = server(|_, _| Silence).await;
-    let (working, _) = server(|name, _| match name {
+    let (silent, asked) = start_dns_server(|_, _| Silence).await;
+    let (working, _) = start_dns_server(|name, _| match name {
         "app.c.test." => Address(PRIVATE_IP),
         _ => Code(ResponseCode::NXDomain),
     })
     .await;
-    let resolver = resolver("", "search a.test b.test c.test", &[silent, working]);
-    assert_eq!(resolve(&resolver, "app").await, PRIVATE_IP);
+    let resolver = build_resolver("", "search a.test b.test c.test", &[silent, working]);
+    assert_eq!(resolve_to_text(&resolver, "app").await, PRIVATE_IP);
     assert_eq!(*asked.lock().unwrap(), ["app.a.test."]);
 }
 

@@ -2,14 +2,14 @@
 
 use weir_auth::CredentialHash;
 use weir_config::Origin;
-use weir_config::document::{Item, Secret};
+use weir_config::document::{InterpolatedString, Item};
 use weir_rules::UnixMillis;
 
-use super::groups::{self, blocking_plugin, consumer_records};
+use super::groups::{self, consumer_records, plugin_that_may_deny};
 use super::jwt_issuers::issuers;
-use crate::input::{Diagnostics, Encoding, Record};
+use crate::input::{Diagnostics, LiteralEncoding, Record};
 use crate::model::{Entity, Model};
-use crate::section::OptionalKeys as _;
+use crate::section::PutIfPresent as _;
 
 /// The number of hexadecimal digits in the SHA-1 hash that Kong stores for a password.
 const PASSWORD_HASH_CHARS: usize = 40;
@@ -18,7 +18,7 @@ const PASSWORD_HASH_CHARS: usize = 40;
 const TTL_SECONDS_MAX: u64 = 100_000_000;
 
 /// The start of the year 9999 in Unix seconds. RFC 3339 has no later year.
-const EXPIRY_SECONDS_MAX: u64 = 253_370_764_800;
+const EXPIRY_UNIX_SECONDS_MAX: u64 = 253_370_764_800;
 
 /// Credentials of plugins that Weir does not have.
 const UNSUPPORTED_CREDENTIALS: [&str; 5] = [
@@ -30,9 +30,9 @@ const UNSUPPORTED_CREDENTIALS: [&str; 5] = [
 ];
 
 /// Translates the consumers of `model`, in file order, and hashes their keys and passwords.
-pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
+pub(crate) fn convert_consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
     let mut items = Vec::new();
-    let lacks_id = |consumer: &&Entity<'_>| !consumer.record.has("id");
+    let lacks_id = |consumer: &&Entity<'_>| !consumer.record.has_field("id");
     if let Some(consumer) = model.consumers.iter().find(lacks_id) {
         consumer.record.warn(
             "id",
@@ -43,12 +43,12 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
     }
     for (index, consumer) in model.consumers.iter().enumerate() {
         let record = &consumer.record;
-        let api_keys = api_keys(model, consumer, notes);
+        let api_keys = convert_api_keys(model, consumer, notes);
         let passwords = passwords(model, consumer, notes);
         let mut item = Item::section(&record.location.origin);
         item.set("name", consumer.name);
         for key in ["id", "custom_id"] {
-            item.set_some(key, record.text(key));
+            item.set_if_some(key, record.text(key));
         }
         let groups = groups::consumer_groups(model, index);
         item.put_texts("groups", groups);
@@ -61,7 +61,7 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
         let issuers = issuers(model, consumer, notes);
         item.put_nonempty("tokens", Item::list(&record.location.origin, issuers));
         record.warn_unsupported(&UNSUPPORTED_CREDENTIALS);
-        if let Some(plugin) = blocking_plugin(model, index) {
+        if let Some(plugin) = plugin_that_may_deny(model, index) {
             let kind = plugin.kind;
             let problem =
                 format!("`{kind}` may deny access to this consumer and is not supported per consumer");
@@ -75,15 +75,15 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
 }
 
 /// Returns the hashes of a consumer's API keys, with their expiry.
-fn api_keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
+fn convert_api_keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
     let nested = consumer.record.records("keyauth_credentials");
     let mut hashes = Vec::new();
     for key in nested.iter().chain(consumer_records(&model.api_keys, consumer)) {
-        key.ignore(&["consumer"]);
-        let (origin, expires) = (&consumer.record.location.origin, expiry(key));
+        key.ignore_fields(&["consumer"]);
+        let (origin, expires) = (&consumer.record.location.origin, api_key_expiry(key));
         match key.text("key") {
             Some(text) if !text.is_empty() => {
-                let hash = hash_item(origin, CredentialHash::of_key(text.as_bytes()), text, notes);
+                let hash = credential_hash_item(origin, CredentialHash::of_key(text.as_bytes()), text, notes);
                 hashes.push(match expires {
                     None => hash,
                     Some(expires) => {
@@ -100,21 +100,26 @@ fn api_keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -
                 notes.warn(&key.location, problem, "the credential is skipped");
             }
         }
-        key.reject_unknown();
+        key.reject_unknown_fields();
     }
     hashes
 }
 
 /// Returns an item with the `hash` of `credential`. If the credential comes from a variable, a written file refers to that
 /// variable, so that a new value revokes the old one.
-fn hash_item(origin: &Origin, hash: CredentialHash, credential: &str, notes: &Diagnostics) -> Item {
-    let secret = notes.substitutions.secret(credential, Encoding::Plain);
-    Item::text(origin, hash).with_references(Secret::literal("plain:").concat(secret))
+fn credential_hash_item(
+    origin: &Origin,
+    hash: CredentialHash,
+    credential: &str,
+    notes: &Diagnostics,
+) -> Item {
+    let secret = notes.substitutions.secret(credential, LiteralEncoding::Plain);
+    Item::text(origin, hash).with_variable_references(InterpolatedString::literal("plain:").concat(secret))
 }
 
 /// Returns the expiry of an API key. Since Kong 3.5, `ttl` is a Unix time in DB-less files and in `kong config db_export`.
 /// Elsewhere it is a lifetime, which a database adds to `created_at`, or else to the time of the import.
-fn expiry(key: &Record<'_>) -> Option<UnixMillis> {
+fn api_key_expiry(key: &Record<'_>) -> Option<UnixMillis> {
     let seconds = match key.text("ttl")?.parse::<u64>() {
         Ok(0) => return None,
         Ok(time) if time > TTL_SECONDS_MAX => Some(time),
@@ -129,7 +134,7 @@ fn expiry(key: &Record<'_>) -> Option<UnixMillis> {
         let instead = "the key is valid until it is removed, set `ttl` to the expiry in Unix seconds";
         key.warn("ttl", problem, instead);
     }
-    seconds.map(|seconds| UnixMillis(seconds.min(EXPIRY_SECONDS_MAX) * 1000))
+    seconds.map(|seconds| UnixMillis(seconds.min(EXPIRY_UNIX_SECONDS_MAX) * 1000))
 }
 
 /// Returns a consumer's usernames with their password hashes. Skips passwords that Kong has already hashed.
@@ -137,9 +142,9 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) 
     let nested = consumer.record.records("basicauth_credentials");
     let mut hashes = Vec::new();
     for credential in nested.iter().chain(consumer_records(&model.passwords, consumer)) {
-        credential.ignore(&["consumer"]);
+        credential.ignore_fields(&["consumer"]);
         let given = ["username", "password"].map(|key| credential.text(key));
-        credential.reject_unknown();
+        credential.reject_unknown_fields();
         let lacks = |(key, text): (&'static str, Option<&str>)| text == Some("") || !credential.is_set(key);
         if ["username", "password"].into_iter().zip(given).any(lacks) {
             let problem = "the credential has no username or password";
@@ -159,7 +164,7 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) 
             continue;
         }
         let hash = CredentialHash::of_password(username, password);
-        let item = hash_item(&consumer.record.location.origin, hash, password, notes);
+        let item = credential_hash_item(&consumer.record.location.origin, hash, password, notes);
         hashes.push((username, item));
     }
     hashes

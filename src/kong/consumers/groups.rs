@@ -16,7 +16,7 @@ pub(crate) fn consumer_group_name(model: &Model<'_>, group: usize) -> String {
 
 /// Returns the names of all consumer groups and ACL groups of the consumer at index `consumer`.
 pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String> {
-    let names = memberships(model, consumer)
+    let names = consumer_group_indexes(model, consumer)
         .into_iter()
         .map(|group| consumer_group_name(model, group));
     let mut groups: Vec<String> = names.collect();
@@ -24,9 +24,9 @@ pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String>
     let nested = record.records("acls");
     let top_level = consumer_records(&model.acls, &model.consumers[consumer]);
     let acl_names = nested.iter().chain(top_level).filter_map(|acl| {
-        acl.ignore(&["consumer"]);
+        acl.ignore_fields(&["consumer"]);
         let group = acl.text("group");
-        acl.reject_unknown();
+        acl.reject_unknown_fields();
         group
     });
     groups.extend(acl_names.map(header_safe_name));
@@ -36,16 +36,16 @@ pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String>
 }
 
 /// Returns the indices of the consumer groups that contain the consumer at index `consumer`.
-pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
+pub(crate) fn consumer_group_indexes(model: &Model<'_>, consumer: usize) -> Vec<usize> {
     let entity = &model.consumers[consumer];
-    let named = entity.record.references("groups");
-    let exported = consumer_records(&model.memberships, entity);
+    let named = entity.record.read_references("groups");
+    let exported = consumer_records(&model.group_memberships, entity);
     let exported: Vec<_> = exported
-        .filter_map(|one| one.reference("consumer_group"))
+        .filter_map(|one| one.read_reference("consumer_group"))
         .collect();
     let is_in = |index: &usize| {
         let group = &model.groups[*index];
-        let members = group.record.references("consumers");
+        let members = group.record.read_references("consumers");
         named.iter().chain(&exported).any(|name| group.matches(name))
             || members.iter().any(|name| entity.matches(name))
     };
@@ -79,7 +79,7 @@ fn acl_groups<'a>(model: &Model<'a>) -> Vec<&'a str> {
     let mut names: Vec<_> = of_consumers.filter_map(|acl| acl.text("group")).collect();
     names.extend(model.acls.iter().filter_map(|acl| acl.text("group")));
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "acl");
-    let lists = plugins.flat_map(Plugin::access_lists);
+    let lists = plugins.flat_map(Plugin::allow_and_deny_lists);
     names.extend(lists.flat_map(|(_, groups)| groups));
     names
 }
@@ -91,15 +91,15 @@ pub(crate) fn consumer_records<'r, 'a>(
 ) -> impl Iterator<Item = &'r Record<'a>> {
     let refers_to = |record: &&Record<'a>| {
         record
-            .reference("consumer")
+            .read_reference("consumer")
             .is_some_and(|name| consumer.matches(name))
     };
     records.iter().filter(refers_to)
 }
 
 /// Returns a plugin that may deny access and is scoped to this consumer or one of its groups.
-pub(crate) fn blocking_plugin<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
-    let groups = memberships(model, consumer);
+pub(crate) fn plugin_that_may_deny<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
+    let groups = consumer_group_indexes(model, consumer);
     model.plugins.iter().find(|plugin| {
         let of_group = plugin.scope.group.is_some_and(|group| groups.contains(&group));
         (plugin.scope.consumer == Some(consumer) || of_group) && may_deny(plugin)

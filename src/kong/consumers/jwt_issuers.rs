@@ -1,11 +1,11 @@
 //! Translates the credentials of the `jwt` plugin into token issuers.
 
 use weir_auth::TokenKey;
-use weir_config::document::{Item, Secret};
+use weir_config::document::{InterpolatedString, Item};
 use weir_config::sanitize_for_message;
 
 use super::groups::consumer_records;
-use crate::input::{Diagnostics, Encoding, Record};
+use crate::input::{Diagnostics, LiteralEncoding, Record};
 use crate::model::{Entity, Model};
 
 /// The prefix of an encoded `secret` in Weir.
@@ -17,16 +17,17 @@ pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diag
     let all = nested
         .iter()
         .chain(consumer_records(&model.jwt_issuers, consumer));
-    all.filter_map(|record| issuer(model, record, notes)).collect()
+    all.filter_map(|record| convert_issuer(model, record, notes))
+        .collect()
 }
 
-fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Option<Item> {
-    record.ignore(&["consumer"]);
+fn convert_issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Option<Item> {
+    record.ignore_fields(&["consumer"]);
     let algorithm = record.text("algorithm").unwrap_or("HS256");
     let (secret, public_key) = (record.text("secret"), record.text("rsa_public_key"));
     notes.substitutions.mark_secret(secret.unwrap_or_default());
     let name = record.text("key");
-    record.reject_unknown();
+    record.reject_unknown_fields();
     let report_skipped = |key: &str, problem: &str| record.warn(key, problem, "its tokens are rejected");
     let required = |key: &str, value: Option<&'a str>| {
         let value = value.filter(|value| !value.is_empty());
@@ -39,8 +40,11 @@ fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Op
     item.set("issuer", required("key", name)?);
     if algorithm.starts_with("HS") {
         let secret = required("secret", secret)?;
-        let (origin, secrets) = (&record.location.origin, secrets(model, secret, notes).into_iter());
-        let secret_items = secrets.map(|secret| Item::secret(origin, secret));
+        let (origin, secrets) = (
+            &record.location.origin,
+            secret_encodings(model, secret, notes).into_iter(),
+        );
+        let secret_items = secrets.map(|secret| Item::interpolated(origin, secret));
         item.put("secret", Item::list(origin, secret_items));
     } else {
         let key = public_key.unwrap_or_default();
@@ -64,10 +68,10 @@ fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Op
 }
 
 /// Returns `secret` in each form that the `jwt` plugins use, according to their `secret_is_base64`.
-fn secrets(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec<Secret> {
+fn secret_encodings(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec<InterpolatedString> {
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "jwt");
     let mut encoded: Vec<bool> = plugins
-        .map(|plugin| plugin.config.flag("secret_is_base64", false))
+        .map(|plugin| plugin.config.read_flag("secret_is_base64", false))
         .collect();
     encoded.sort_unstable();
     encoded.dedup();
@@ -79,12 +83,12 @@ fn secrets(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec<Secret> 
     let forms = encoded
         .into_iter()
         .map(|is_encoded| match (is_encoded, needs_encoding) {
-            (true, _) => (BASE64_PREFIX, Encoding::Plain),
-            (false, true) => (BASE64_PREFIX, Encoding::Base64),
-            (false, false) => ("", Encoding::Plain),
+            (true, _) => (BASE64_PREFIX, LiteralEncoding::Plain),
+            (false, true) => (BASE64_PREFIX, LiteralEncoding::Base64),
+            (false, false) => ("", LiteralEncoding::Plain),
         });
     let secrets = forms.map(|(prefix, encoding)| {
-        Secret::literal(prefix).concat(notes.substitutions.secret(secret, encoding))
+        InterpolatedString::literal(prefix).concat(notes.substitutions.secret(secret, encoding))
     });
     secrets.collect()
 }

@@ -8,4 +8,4 @@ mod credentials;
 pub(crate) mod groups;
 mod jwt_issuers;
 
-pub(crate) use credentials::consumers;
+pub(crate) use credentials::convert_consumers;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use crate::input::Diagnostics;
 use crate::model::{AUTH_PLUGINS, Model, Plugin};
-use crate::routes::{RequestHandling, RouteDraft, drafts};
-use crate::summary::RouteOutline;
-use crate::upstreams::{ServiceTarget, services};
+use crate::routes::{RequestHandling, RouteDraft, build_route_drafts};
+use crate::summary::RouteSummaryEntry;
+use crate::upstreams::{ServiceTarget, convert_services};
 
 /// The Kong model with its translated services and routes, shared by all conversion steps.
 pub(crate) struct Converter<'m, 'a> {
@@ -19,8 +19,8 @@ pub(crate) struct Converter<'m, 'a> {
 
 impl<'m, 'a> Converter<'m, 'a> {
     pub(crate) fn new(model: &'m Model<'a>, notes: &'m Diagnostics) -> Self {
-        let services = services(model, notes);
-        let mut drafts = drafts(model, notes);
+        let services = convert_services(model, notes);
+        let mut drafts = build_route_drafts(model, notes);
         drafts.retain(|draft| {
             let service = model.routes[draft.kong_route].service;
             !service.is_some_and(|service| matches!(services[service], ServiceTarget::Disabled))
@@ -34,24 +34,24 @@ impl<'m, 'a> Converter<'m, 'a> {
     }
 
     /// Returns a summary entry for each converted Kong route, with the keys that configure it.
-    pub(crate) fn route_outlines(&self) -> Vec<RouteOutline> {
-        let mut outlines: Vec<RouteOutline> = Vec::new();
+    pub(crate) fn route_outlines(&self) -> Vec<RouteSummaryEntry> {
+        let mut outlines: Vec<RouteSummaryEntry> = Vec::new();
         let mut by_route = HashMap::new();
         for draft in self
             .route_drafts
             .iter()
             .filter(|draft| !matches!(draft.handling, RequestHandling::RedirectToHttps(_)))
         {
-            let closed_by = self.closed_route(draft).map(|closure| closure.remedy);
+            let closed_by = self.fail_closed_cause(draft).map(|closure| closure.remedy);
             let index = *by_route.entry(draft.kong_route).or_insert(outlines.len());
             match outlines.get_mut(index) {
                 // A route that is closed for some requests is reported as closed.
-                Some(outline) => outline.closed_reason = outline.closed_reason.take().or(closed_by),
+                Some(outline) => outline.fail_closed_reason = outline.fail_closed_reason.take().or(closed_by),
                 None => {
-                    let places = self.config_keys(draft.kong_route);
-                    outlines.push(RouteOutline {
+                    let places = self.route_key_paths(draft.kong_route);
+                    outlines.push(RouteSummaryEntry {
                         key_paths: places,
-                        closed_reason: closed_by,
+                        fail_closed_reason: closed_by,
                     });
                 }
             }
@@ -60,7 +60,7 @@ impl<'m, 'a> Converter<'m, 'a> {
     }
 
     /// Returns the key paths of the route at index `route`, and of its service, upstream and plugins.
-    fn config_keys(&self, route: usize) -> Vec<String> {
+    fn route_key_paths(&self, route: usize) -> Vec<String> {
         let model = self.model;
         let mut keys = vec![model.routes[route].entity.record.location.path.to_string()];
         if let Some(service) = model.routes[route].service {
@@ -72,7 +72,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         }
         keys.extend(
             model
-                .plugins_for(route)
+                .route_plugins(route)
                 .map(|plugin| plugin.location.path.to_string()),
         );
         keys
@@ -85,7 +85,7 @@ impl<'m, 'a> Converter<'m, 'a> {
     }
 
     /// Returns the `request-transformer` plugin of the route at index `route`.
-    pub(crate) fn transformer(&self, route: usize) -> Option<&'m Plugin<'a>> {
+    pub(crate) fn request_transformer_plugin(&self, route: usize) -> Option<&'m Plugin<'a>> {
         self.model.plugin_for("request-transformer", route)
     }
 }

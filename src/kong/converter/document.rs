@@ -4,15 +4,15 @@ use weir_config::document::Item;
 use weir_config::{Location, Origin};
 
 use super::context::Converter;
-use super::routes::fallback_route;
-use crate::consumers::{consumers, groups};
-use crate::plugins::PolicyMapping;
-use crate::section::OptionalKeys as _;
+use super::routes::not_found_route;
+use crate::consumers::{convert_consumers, groups};
+use crate::plugins::SyncPolicyMapping;
+use crate::section::PutIfPresent as _;
 use crate::upstreams::ServiceTarget;
 
 impl Converter<'_, '_> {
     /// Builds the Weir configuration for the Kong file `name`, whose root is at `origin`.
-    pub(crate) fn document(&self, name: &str, origin: &Origin, policies: PolicyMapping) -> Item {
+    pub(crate) fn build_document(&self, name: &str, origin: &Origin, policies: SyncPolicyMapping) -> Item {
         let mut document = Item::section(origin);
         let name = name.rsplit('/').next().unwrap_or(name);
         document.comment(format!(
@@ -27,7 +27,7 @@ impl Converter<'_, '_> {
             self.diagnostics
                 .warn(&at, problem, "every request gets 404, as in Kong");
         }
-        let consumers = Item::list(origin, consumers(self.model, self.diagnostics));
+        let consumers = Item::list(origin, convert_consumers(self.model, self.diagnostics));
         document.put_texts("consumer_groups", groups::all_group_names(self.model));
         document.put_nonempty("consumers", consumers);
         self.put_rules(&mut document, policies);
@@ -42,18 +42,18 @@ impl Converter<'_, '_> {
         routing.comment("Forward `%2F` undecoded, as Kong does.");
         routing.set("escaped_slashes", "pass");
         document.put("routing", routing);
-        let all_routes = self.all_routes(origin);
+        let all_routes = self.convert_global_plugins(origin);
         let route_drafts = self.route_drafts.iter();
-        let routes = route_drafts.map(|draft| self.route(draft, &all_routes));
+        let routes = route_drafts.map(|draft| self.convert_route(draft, &all_routes));
         let mut routes: Vec<_> = routes.collect();
         if routes.is_empty() {
-            routes.push(fallback_route(origin, &all_routes));
+            routes.push(not_found_route(origin, &all_routes));
         }
         let routes = Item::list(origin, routes);
         document.put_nonempty("all_routes", all_routes);
         document.put("routes", routes);
         self.put_access_log(&mut document);
-        self.report_plugins();
+        self.report_unconverted_plugins();
         document
     }
 
@@ -63,7 +63,7 @@ impl Converter<'_, '_> {
             return;
         };
         let config = &plugin.config;
-        config.ignore(&["custom_fields_by_lua", "reopen"]);
+        config.ignore_fields(&["custom_fields_by_lua", "reopen"]);
         let mut log = Item::section(&config.location.origin);
         log.set("format", "json");
         let path = match config.text("path") {
@@ -72,7 +72,7 @@ impl Converter<'_, '_> {
             Some(path) => path,
         };
         log.set("path", path);
-        config.reject_unknown();
+        config.reject_unknown_fields();
         let instead = "Weir logs all requests with different fields, see docs/access-log.md";
         let problem = "the `file-log` format is not supported";
         self.diagnostics.warn_harmless(&plugin.location, problem, instead);

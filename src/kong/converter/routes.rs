@@ -1,19 +1,19 @@
-//! Writes each route with its action and plugins, and the global plugins as `all_routes`.
+//! Writes each route with its action and plugins, and the global plugins as `convert_global_plugins`.
 
 use weir_config::Origin;
 use weir_config::document::Item;
 
 use super::context::Converter;
-use super::unsupported::ClosedRoute;
+use super::unsupported::FailClosedCause;
 use crate::model::{AUTH_PLUGINS, lua};
 use crate::plugins::{self, ROUTE_PLUGINS, auth, effective_plugins, error_reply, transformers};
-use crate::routes::{RequestHandling, RouteDraft, path_template, strip_rewrite};
-use crate::section::OptionalKeys as _;
+use crate::routes::{RequestHandling, RouteDraft, path_template, strip_prefix_rewrite};
+use crate::section::PutIfPresent as _;
 use crate::upstreams::ServiceTarget;
 
 impl<'a> Converter<'_, 'a> {
-    /// Translates the global plugins into the `all_routes` section.
-    pub(super) fn all_routes(&self, origin: &Origin) -> Item {
+    /// Translates the global plugins into the `convert_global_plugins` section.
+    pub(super) fn convert_global_plugins(&self, origin: &Origin) -> Item {
         let mut all = Item::section(origin);
         let plugins = self.model.plugins.iter();
         let global: Vec<_> = plugins.filter(|plugin| plugin.scope.is_global()).collect();
@@ -39,8 +39,8 @@ impl<'a> Converter<'_, 'a> {
         all
     }
 
-    /// Translates one route. `all` is the `all_routes` section, whose settings the route inherits.
-    pub(super) fn route(&self, draft: &RouteDraft, all: &Item) -> Item {
+    /// Translates one route. `all` is the `convert_global_plugins` section, whose settings the route inherits.
+    pub(super) fn convert_route(&self, draft: &RouteDraft, all: &Item) -> Item {
         let mut item = draft.to_item();
         if let RequestHandling::RedirectToHttps(status) = draft.handling {
             put_https_redirect(&mut item, status);
@@ -48,8 +48,8 @@ impl<'a> Converter<'_, 'a> {
             return item;
         }
         let redirect = self.model.plugin_for("redirect", draft.kong_route);
-        let redirect = redirect.filter(|_| self.closed_route(draft).is_none());
-        if let Some(redirect) = redirect.and_then(plugins::redirect) {
+        let redirect = redirect.filter(|_| self.fail_closed_cause(draft).is_none());
+        if let Some(redirect) = redirect.and_then(plugins::convert_redirect) {
             item.put("redirect", redirect);
         } else if let Some(response) = self.direct_response(draft) {
             item.put("respond", response);
@@ -78,7 +78,7 @@ impl<'a> Converter<'_, 'a> {
 
     /// Returns the route's fixed response, or `None` if it forwards requests.
     pub(super) fn direct_response(&self, draft: &RouteDraft) -> Option<Item> {
-        if let Some(ClosedRoute { origin, reason, .. }) = self.closed_route(draft) {
+        if let Some(FailClosedCause { origin, reason, .. }) = self.fail_closed_cause(draft) {
             let mut response = error_reply(origin, 503, "This route is closed");
             response.comment(format!("Closed: {reason}."));
             return Some(response);
@@ -111,10 +111,10 @@ impl<'a> Converter<'_, 'a> {
         let Some(upstream) = upstream else { return };
         item.set("upstream", &upstream.name);
         let record = &route.entity.record;
-        let transformer = self.transformer(draft.kong_route);
+        let transformer = self.request_transformer_plugin(draft.kong_route);
         let mut rewrite = Item::section(&record.location.origin);
-        if let RequestHandling::StripRegex(patterns) = &draft.handling {
-            rewrite = strip_rewrite(&record.location, patterns);
+        if let RequestHandling::StripRegexMatch(patterns) = &draft.handling {
+            rewrite = strip_prefix_rewrite(&record.location, patterns);
         }
         let mut strips = draft.handling == RequestHandling::StripPrefix;
         let transformations = transformer.map(|plugin| transformers::request(plugin, self.diagnostics));
@@ -155,22 +155,22 @@ impl<'a> Converter<'_, 'a> {
                 }
             }
         }
-        let functions = self.model.plugins_for(draft.kong_route);
+        let functions = self.model.route_plugins(draft.kong_route);
         let functions = functions.filter(|plugin| lua::LUA_PLUGINS.contains(&plugin.kind));
-        let fields: Vec<_> = functions.flat_map(lua::header_names).collect();
+        let fields: Vec<_> = functions.flat_map(lua::headers_set_by).collect();
         if !fields.is_empty() {
             let own = item.get("request_headers");
             let local = own.filter(|local| local.keys().next().is_some());
             let common = all.get("request_headers").filter(|_| own.is_none());
             let changes = local.or(common).cloned();
             let changes = changes.unwrap_or_else(|| Item::section(&record.location.origin));
-            let changes = transformers::remove_headers(changes, &fields);
+            let changes = transformers::add_header_removals(changes, &fields);
             item.put_nonempty("request_headers", changes);
         }
-        item.set_flag("strip_prefix", strips);
+        item.set_if_true("strip_prefix", strips);
         let strips_pattern = rewrite.get("regex").is_some() && !has_path_template;
-        item.set_flag("forwarded_prefix", strips || strips_pattern);
-        let preserves = record.flag("preserve_host", false);
+        item.set_if_true("forwarded_prefix", strips || strips_pattern);
+        let preserves = record.read_flag("preserve_host", false);
         if let (Some(host), false, None) = (&upstream.host_header, preserves, rewrite.get("host")) {
             rewrite.set("host", host);
         }
@@ -191,7 +191,7 @@ fn disable_global_plugins(item: &mut Item, all: &Item) {
 }
 
 /// Returns the 404 route for a configuration without routes.
-pub(super) fn fallback_route(origin: &Origin, all: &Item) -> Item {
+pub(super) fn not_found_route(origin: &Origin, all: &Item) -> Item {
     let mut item = Item::section(origin);
     item.set("name", "none");
     let response = error_reply(origin, 404, "no Route matched with those values");
@@ -200,7 +200,7 @@ pub(super) fn fallback_route(origin: &Origin, all: &Item) -> Item {
     item
 }
 
-/// Returns the value that disables `key` on a route, overriding `all_routes`.
+/// Returns the value that disables `key` on a route, overriding `convert_global_plugins`.
 fn disabled_value(key: &str) -> &'static str {
     if key == "body_bytes_max" {
         "unlimited"

@@ -8,16 +8,16 @@ use weir_config::document::Item;
 use super::context::Converter;
 use crate::model::{AUTH_PLUGINS, LIMIT_PLUGINS, Plugin, Scope};
 use crate::names::UniqueNames;
-use crate::plugins::rate_limiting::{self, PolicyMapping, Rule};
+use crate::plugins::rate_limiting::{self, Rule, SyncPolicyMapping};
 use crate::routes::{RequestHandling, RouteDraft};
 
 /// The traffic that already has a limit, as ((consumer, group), route name) pairs.
-type LimitedTraffic<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
+type RateLimitedScopes<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
 
 /// Adds the traffic that `plugins` limit on `drafts` to `covered`. Returns `false` if all of it was already covered. All
 /// `plugins` apply to the same consumers.
-fn add_coverage<'s>(
-    covered: &mut LimitedTraffic<'s>,
+fn mark_rate_limited<'s>(
+    covered: &mut RateLimitedScopes<'s>,
     plugins: &[&Plugin<'_>],
     drafts: &[&'s RouteDraft],
 ) -> bool {
@@ -33,21 +33,21 @@ fn add_coverage<'s>(
 
 impl<'a> Converter<'_, 'a> {
     /// Writes the rules, with one global sync mode or one per rule.
-    pub(super) fn put_rules(&self, document: &mut Item, policies: PolicyMapping) {
+    pub(super) fn put_rules(&self, document: &mut Item, policies: SyncPolicyMapping) {
         let mut names = UniqueNames::default();
-        let rules_of_kind = |kind| self.rules(kind, &mut names);
+        let rules_of_kind = |kind| self.convert_limit_plugins(kind, &mut names);
         let mut rules: Vec<Rule> = LIMIT_PLUGINS.into_iter().flat_map(rules_of_kind).collect();
         let Some(first) = rules.first().map(|rule| rule.mode) else {
             return;
         };
         match policies {
-            PolicyMapping::Replaced => {}
-            PolicyMapping::Followed if rules.iter().all(|rule| rule.mode == first) => {
+            SyncPolicyMapping::Replaced => {}
+            SyncPolicyMapping::Followed if rules.iter().all(|rule| rule.mode == first) => {
                 let mut sync = Item::section(document.origin());
                 sync.set("mode", first);
                 document.put("sync", sync);
             }
-            PolicyMapping::Followed => rules.iter_mut().for_each(|rule| rule.item.set("mode", rule.mode)),
+            SyncPolicyMapping::Followed => rules.iter_mut().for_each(|rule| rule.item.set("mode", rule.mode)),
         }
         let rules = Item::list(document.origin(), rules.into_iter().map(|rule| rule.item));
         document.put("rules", rules);
@@ -55,7 +55,7 @@ impl<'a> Converter<'_, 'a> {
 
     /// Translates the plugins of `kind` into rules. Kong runs only one of them per request, so if some are scoped to consumers,
     /// the rules are ordered by precedence.
-    fn rules(&self, kind: &'static str, names: &mut UniqueNames) -> Vec<Rule> {
+    fn convert_limit_plugins(&self, kind: &'static str, names: &mut UniqueNames) -> Vec<Rule> {
         let model = self.model;
         let of_kind = model.plugins.iter().filter(|plugin| plugin.kind == kind);
         let mut plugins: Vec<_> = of_kind.collect();
@@ -68,7 +68,7 @@ impl<'a> Converter<'_, 'a> {
         let mut shared: Vec<(Rule, Vec<&Plugin<'a>>)> = Vec::new();
         let mut by_namespace = HashMap::new();
         for plugin in plugins {
-            let rule = rate_limiting::rule(model, plugin, names, self.diagnostics);
+            let rule = rate_limiting::convert_to_rule(model, plugin, names, self.diagnostics);
             let namespace = rule.namespace.as_deref();
             let first = namespace.map(|name| *by_namespace.entry(name.to_owned()).or_insert(shared.len()));
             match first.filter(|index| *index < shared.len()) {
@@ -83,11 +83,11 @@ impl<'a> Converter<'_, 'a> {
                 }
             }
         }
-        let mut covered = LimitedTraffic::new();
-        shared.retain_mut(|(rule, plugins)| self.put_scope(plugins, &mut covered, &mut rule.item));
-        let excludes = competes || shared.iter().any(|(rule, _)| rule.needs_split());
+        let mut covered = RateLimitedScopes::new();
+        shared.retain_mut(|(rule, plugins)| self.put_rule_scope(plugins, &mut covered, &mut rule.item));
+        let excludes = competes || shared.iter().any(|(rule, _)| rule.needs_separate_path_rule());
         let rules = shared.into_iter().map(|(rule, _)| rule);
-        let mut rules: Vec<_> = rules.flat_map(|rule| rule.into_rules(names)).collect();
+        let mut rules: Vec<_> = rules.flat_map(|rule| rule.split_by_path(names)).collect();
         if excludes && rules.len() > 1 {
             rules.iter_mut().for_each(|rule| rule.item.set("one_of", kind));
         }
@@ -105,7 +105,7 @@ impl<'a> Converter<'_, 'a> {
             return false;
         }
         if scope.is_consumer_scoped() {
-            let mut plugins = self.model.plugins_for(draft.kong_route);
+            let mut plugins = self.model.route_plugins(draft.kong_route);
             return plugins.any(|plugin| AUTH_PLUGINS.contains(&plugin.kind));
         }
         let found = self.model.plugin_for(plugin.kind, draft.kong_route);
@@ -114,17 +114,17 @@ impl<'a> Converter<'_, 'a> {
 
     /// Sets the scope of the `rule` for `plugins`. Returns `false` if it matches no route, or if more specific limits cover all
     /// of its requests.
-    fn put_scope<'s>(
+    fn put_rule_scope<'s>(
         &'s self,
         plugins: &[&Plugin<'_>],
-        covered: &mut LimitedTraffic<'s>,
+        covered: &mut RateLimitedScopes<'s>,
         rule: &mut Item,
     ) -> bool {
         let is_matched = |draft: &&RouteDraft| plugins.iter().any(|plugin| self.applies_to(plugin, draft));
         let matched: Vec<_> = self.route_drafts.iter().filter(is_matched).collect();
         let problem = if matched.is_empty() {
             Some("this limit applies to no converted route")
-        } else if !add_coverage(covered, plugins, &matched) {
+        } else if !mark_rate_limited(covered, plugins, &matched) {
             Some("more specific limits override this one for all requests")
         } else {
             None

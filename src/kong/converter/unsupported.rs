@@ -3,12 +3,12 @@
 use weir_config::Origin;
 
 use super::context::Converter;
-use crate::model::{LIMIT_PLUGINS, PluginSupport, Scope, support};
+use crate::model::{LIMIT_PLUGINS, PluginSupport, Scope, classify_support};
 use crate::routes::{RequestHandling, RouteDraft, path_template};
 use crate::upstreams::ServiceTarget;
 
 /// The reason why a route returns 503 instead of forwarding, and the remedy.
-pub(crate) struct ClosedRoute<'m> {
+pub(crate) struct FailClosedCause<'m> {
     pub(crate) origin: &'m Origin,
     /// The reason, written as a comment above the route's response.
     pub(crate) reason: String,
@@ -38,10 +38,12 @@ fn remedy_for(kind: &str) -> String {
 }
 
 /// Returns the reason if a plugin of this `kind` closes its routes.
-fn closing_reason(kind: &str, part: PluginSupport) -> Option<String> {
+fn fail_closed_reason(kind: &str, part: PluginSupport) -> Option<String> {
     Some(match part {
-        PluginSupport::AccessControl => format!("the access control plugin `{kind}` is not supported"),
-        PluginSupport::Responder => {
+        PluginSupport::UnconvertedAccessControl => {
+            format!("the access control plugin `{kind}` is not supported")
+        }
+        PluginSupport::UnconvertedResponder => {
             format!("the plugin `{kind}` responds instead of the service and is not supported")
         }
         _ => return None,
@@ -50,12 +52,12 @@ fn closing_reason(kind: &str, part: PluginSupport) -> Option<String> {
 
 impl<'m> Converter<'m, '_> {
     /// Returns why the route of `draft` must return 503, if Weir cannot reproduce Kong's behavior for it.
-    pub(crate) fn closed_route(&self, draft: &RouteDraft) -> Option<ClosedRoute<'m>> {
+    pub(crate) fn fail_closed_cause(&self, draft: &RouteDraft) -> Option<FailClosedCause<'m>> {
         let model = self.model;
-        for plugin in model.plugins_for(draft.kong_route) {
-            if let Some(reason) = closing_reason(plugin.kind, support(plugin)) {
+        for plugin in model.route_plugins(draft.kong_route) {
+            if let Some(reason) = fail_closed_reason(plugin.kind, classify_support(plugin)) {
                 let (origin, remedy) = (&plugin.location.origin, remedy_for(plugin.kind));
-                return Some(ClosedRoute {
+                return Some(FailClosedCause {
                     origin,
                     reason,
                     remedy,
@@ -63,10 +65,10 @@ impl<'m> Converter<'m, '_> {
             }
         }
         if draft.handling == RequestHandling::Reject
-            && let Some(blocker) = model.access_plugin(draft.kong_route)
+            && let Some(blocker) = model.access_control_plugin(draft.kong_route)
         {
             let kind = blocker.kind;
-            return Some(ClosedRoute {
+            return Some(FailClosedCause {
                 origin: &blocker.location.origin,
                 reason: format!("cannot determine which of these requests Kong checks with `{kind}`"),
                 remedy: format!(
@@ -74,9 +76,9 @@ impl<'m> Converter<'m, '_> {
                 ),
             });
         }
-        let transformer = self.transformer(draft.kong_route);
+        let transformer = self.request_transformer_plugin(draft.kong_route);
         let plugin = transformer.filter(|plugin| path_template(plugin, draft.sole_regex()).is_err())?;
-        Some(ClosedRoute {
+        Some(FailClosedCause {
             origin: &plugin.location.origin,
             reason: "the path template is not supported".to_owned(),
             remedy: format!(
@@ -87,7 +89,7 @@ impl<'m> Converter<'m, '_> {
     }
 
     /// Reports each plugin that is not converted, with the consequence.
-    pub(super) fn report_plugins(&self) {
+    pub(super) fn report_unconverted_plugins(&self) {
         let is_enabled = |scope: Scope| {
             let of_route = scope.route.and_then(|route| self.model.routes[route].service);
             let mut services = [scope.service, of_route].into_iter().flatten();
@@ -95,9 +97,9 @@ impl<'m> Converter<'m, '_> {
         };
         let plugins = self.model.plugins.iter();
         for plugin in plugins.filter(|plugin| is_enabled(plugin.scope)) {
-            let (kind, at, part) = (plugin.kind, &plugin.location, support(plugin));
+            let (kind, at, part) = (plugin.kind, &plugin.location, classify_support(plugin));
             let unsupported = || format!("the plugin `{kind}` is not supported");
-            if let Some(problem) = closing_reason(kind, part) {
+            if let Some(problem) = fail_closed_reason(kind, part) {
                 let instead = format!("its routes return 503; {}", remedy_for(kind));
                 self.diagnostics.warn(at, problem, instead);
             }
@@ -106,7 +108,7 @@ impl<'m> Converter<'m, '_> {
                     self.diagnostics
                         .warn(at, unsupported(), "requests are forwarded without it");
                 }
-                PluginSupport::Observer => {
+                PluginSupport::UnconvertedObservability => {
                     let instead = match kind {
                         "prometheus" => "Weir exposes differently named metrics at /metrics on the admin API",
                         "acme" => "configure certificates on the listener, see docs/tls.md",

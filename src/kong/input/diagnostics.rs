@@ -53,7 +53,7 @@ impl Diagnostics {
     }
 
     /// Returns the findings in file order and whether each affects requests, or the errors if there are any.
-    pub(crate) fn finish(self) -> Result<(Vec<ConfigError>, Vec<bool>), ConfigErrors> {
+    pub(crate) fn into_findings(self) -> Result<(Vec<ConfigError>, Vec<bool>), ConfigErrors> {
         if let Some(errors) = self.errors.into_errors() {
             return Err(errors);
         }

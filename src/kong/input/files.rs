@@ -6,8 +6,8 @@ use weir_config::{Bounds, ConfigError, ConfigErrors, MapEntry, Node, Value, pars
 pub const KONG_FILE_BYTES_MAX: usize = 32 << 20;
 
 pub(crate) const PARSE_LIMITS: Bounds = Bounds {
-    bytes: KONG_FILE_BYTES_MAX,
-    nodes: 2_000_000,
+    bytes_max: KONG_FILE_BYTES_MAX,
+    nodes_max: 2_000_000,
 };
 
 /// The key that identifies a Kong configuration.
@@ -29,10 +29,10 @@ pub(crate) fn merge_files(sources: &[KongFile]) -> Result<Node, ConfigErrors> {
         });
         let mut nodes = Vec::new();
         for document in parsed? {
-            nodes.push(extract_config(document.root, &source.name)?);
+            nodes.push(extract_embedded_config(document.root, &source.name)?);
         }
         // Manifests contain other objects besides the one with the Kong configuration.
-        let is_kong_config = |node: &Node| get(node, VERSION_KEY).is_some();
+        let is_kong_config = |node: &Node| get_field(node, VERSION_KEY).is_some();
         if nodes.iter().any(is_kong_config) {
             nodes.retain(is_kong_config);
         } else {
@@ -53,17 +53,18 @@ pub(crate) fn merge_files(sources: &[KongFile]) -> Result<Node, ConfigErrors> {
 
 /// Extracts an embedded Kong configuration. Kong's Ingress Controller dumps it under `config`, the admin API returns it there
 /// as a string, and a `ConfigMap` has it under `data`.
-fn extract_config(node: Node, name: &str) -> Result<Node, ConfigErrors> {
-    if get(&node, VERSION_KEY).is_some() {
+fn extract_embedded_config(node: Node, name: &str) -> Result<Node, ConfigErrors> {
+    if get_field(&node, VERSION_KEY).is_some() {
         return Ok(node);
     }
-    if let Some(config) = get(&node, "config").filter(|config| get(config, VERSION_KEY).is_some()) {
+    if let Some(config) = get_field(&node, "config").filter(|config| get_field(config, VERSION_KEY).is_some())
+    {
         return Ok(config.clone());
     }
-    if let Some(Value::Scalar(text)) = get(&node, "config").map(|config| &config.value) {
+    if let Some(Value::Scalar(text)) = get_field(&node, "config").map(|config| &config.value) {
         return Ok(parse(&format!("{name}: config"), text, PARSE_LIMITS)?);
     }
-    let Some(Value::Map(files)) = get(&node, "data").map(|data| &data.value) else {
+    let Some(Value::Map(files)) = get_field(&node, "data").map(|data| &data.value) else {
         return Ok(node);
     };
     for MapEntry { key, node, .. } in files {
@@ -76,7 +77,7 @@ fn extract_config(node: Node, name: &str) -> Result<Node, ConfigErrors> {
     Ok(node)
 }
 
-fn get<'n>(node: &'n Node, key: &str) -> Option<&'n Node> {
+fn get_field<'n>(node: &'n Node, key: &str) -> Option<&'n Node> {
     match &node.value {
         Value::Map(entries) => entries
             .iter()

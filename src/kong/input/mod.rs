@@ -17,5 +17,5 @@ pub(crate) use files::merge_files;
 pub use files::{KONG_FILE_BYTES_MAX, KongFile};
 pub(crate) use placeholders::{forbid_vault_refs, substitute};
 pub(crate) use record::{Defaults, Record};
-pub use substitutions::Variables;
-pub(crate) use substitutions::{Encoding, Substitutions};
+pub use substitutions::VariableLookup;
+pub(crate) use substitutions::{LiteralEncoding, Substitutions};

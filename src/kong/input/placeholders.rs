@@ -7,20 +7,20 @@
 use std::sync::{Arc, LazyLock};
 
 use regex::{Captures, Regex};
-use weir_config::document::Secret;
+use weir_config::document::InterpolatedString;
 use weir_config::{MapEntry, Node, Origin, Value, parse, sanitize_for_message};
 
 use super::files::PARSE_LIMITS;
-use super::substitutions::{Substitutions, VariableSpan, Variables};
+use super::substitutions::{Substitutions, VariableLookup, VariableSpan};
 
 /// The prefix that marks a value with an unresolved placeholder.
 const UNRESOLVED_MARKER: char = '\0';
 
 /// The prefix that marks a vault reference that must not be resolved, even if its variable is set.
-const FORBIDDEN_MARKER: &str = "\0\0";
+const FORBIDDEN_VAULT_REF_MARKER: &str = "\0\0";
 
 /// The keys whose values are code or response bodies, in which placeholders are not replaced.
-const VERBATIM_KEYS: [&str; 14] = [
+const UNEXPANDED_KEYS: [&str; 14] = [
     "access",
     "body",
     "body_filter",
@@ -55,7 +55,7 @@ static TEMPLATE_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Replaces the placeholders in all values under `root` with `variables`. Unresolved values are marked, and reported when they
 /// are read.
-pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitutions {
+pub(crate) fn substitute(root: &mut Node, variables: VariableLookup<'_>) -> Substitutions {
     let mut substitutions = Substitutions::default();
     for_each_text(root, &mut |node, text| {
         let Some(expanded) = expand(text, variables) else {
@@ -71,13 +71,13 @@ pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitut
                     range: 0..element.len(),
                     ..span.clone()
                 };
-                substitutions.record(element, variable_spans.iter().map(whole).collect());
+                substitutions.record_expansion(element, variable_spans.iter().map(whole).collect());
             });
             return;
         }
         let expanded = Arc::<str>::from(expanded);
         if !expanded.starts_with(UNRESOLVED_MARKER) {
-            substitutions.record(&expanded, variable_spans(text, variables));
+            substitutions.record_expansion(&expanded, variable_spans(text, variables));
         }
         node.value = Value::Scalar(expanded);
     });
@@ -89,7 +89,7 @@ pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitut
 pub(crate) fn forbid_vault_refs(root: &mut Node) {
     for_each_text(root, &mut |node, text| {
         if text.starts_with("{vault://") && text.ends_with('}') {
-            node.value = Value::Scalar(format!("{FORBIDDEN_MARKER}{text}").into());
+            node.value = Value::Scalar(format!("{FORBIDDEN_VAULT_REF_MARKER}{text}").into());
         }
     });
 }
@@ -104,8 +104,9 @@ fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
         }
         Value::List(nodes) => nodes.iter_mut().for_each(|node| for_each_text(node, visit)),
         Value::Map(entries) => {
-            let is_read =
-                |entry: &&mut MapEntry| !VERBATIM_KEYS.contains(&&*entry.key) || !has_no_mapping(&entry.node);
+            let is_read = |entry: &&mut MapEntry| {
+                !UNEXPANDED_KEYS.contains(&&*entry.key) || !has_no_mapping(&entry.node)
+            };
             let read = entries.iter_mut().filter(is_read);
             read.for_each(|entry| for_each_text(&mut entry.node, visit));
         }
@@ -113,18 +114,18 @@ fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
 }
 
 /// Returns the position of each variable of `text` in the filled text.
-fn variable_spans(text: &str, variables: Variables<'_>) -> Vec<VariableSpan> {
+fn variable_spans(text: &str, variables: VariableLookup<'_>) -> Vec<VariableSpan> {
     let (mut read, mut written) = (0, 0);
     let variable_spans = VARIABLE_PATTERN.captures_iter(text).map(|found| {
-        let (name, _) = parse_variable(&found);
+        let (name, _) = variable_name_and_remedy(&found);
         let start = written + (found.get_match().start() - read);
         read = found.get_match().end();
         written = start + lookup_value(&found, variables).map_or(0, |value| value.len());
         VariableSpan {
             range: start..written,
-            value: variables(&name).and_then(|value| Secret::value_of_variable(&value)),
+            value: variables(&name).and_then(|value| InterpolatedString::expanded_variable_text(&value)),
             variable: name,
-            is_vault: found.name("vault").is_some(),
+            is_vault_reference: found.name("vault").is_some(),
             has_default: found.name("otherwise").is_some(),
             is_secret: false.into(),
         }
@@ -169,7 +170,7 @@ fn has_no_mapping(node: &Node) -> bool {
 }
 
 /// Returns the variable name in the placeholder `found`, and the alternative remedy if it is not set.
-fn parse_variable(found: &Captures<'_>) -> (String, &'static str) {
+fn variable_name_and_remedy(found: &Captures<'_>) -> (String, &'static str) {
     let named = |kind| found.name(kind).map(|name| name.as_str());
     if let Some(name) = named("vault") {
         let variable = name.to_uppercase().replace('-', "_");
@@ -185,15 +186,15 @@ fn parse_variable(found: &Captures<'_>) -> (String, &'static str) {
 
 /// Returns the value of the placeholder `found`. A `-` default applies to an unset variable, and a `:-` default also to an
 /// empty one.
-fn lookup_value(found: &Captures<'_>, variables: Variables<'_>) -> Option<String> {
+fn lookup_value(found: &Captures<'_>, variables: VariableLookup<'_>) -> Option<String> {
     let otherwise = found.name("otherwise").map(|otherwise| otherwise.as_str());
     let is_usable = |value: &String| !value.is_empty() || otherwise.is_none() || !found[0].contains(":-");
-    let set = variables(&parse_variable(found).0).filter(is_usable);
+    let set = variables(&variable_name_and_remedy(found).0).filter(is_usable);
     set.or(otherwise.map(str::to_owned))
 }
 
 /// Returns `text` with its variables replaced, or marked if some are unresolved. Returns `None` if it is unchanged.
-fn expand(text: &str, variables: Variables<'_>) -> Option<String> {
+fn expand(text: &str, variables: VariableLookup<'_>) -> Option<String> {
     if !text.contains(['$', '{', '<']) && !text.contains("__") {
         return None;
     }
@@ -214,8 +215,8 @@ fn expand(text: &str, variables: Variables<'_>) -> Option<String> {
 }
 
 /// Returns the problem and the remedy if `text` has an unresolved placeholder.
-pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
-    if let Some(reference) = text.strip_prefix(FORBIDDEN_MARKER) {
+pub(crate) fn unresolved_problem_and_remedy(text: &str) -> Option<(String, String)> {
+    if let Some(reference) = text.strip_prefix(FORBIDDEN_VAULT_REF_MARKER) {
         let reference = sanitize_for_message(reference);
         let problem = format!("the vault reference `{reference}` is not supported in Kubernetes resources");
         return Some((problem, "put the value in a Secret".to_owned()));
@@ -224,7 +225,7 @@ pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
     let (mut placeholders, mut names) = (Vec::new(), Vec::new());
     let mut otherwise = "";
     for found in VARIABLE_PATTERN.captures_iter(text) {
-        let (name, remedy) = parse_variable(&found);
+        let (name, remedy) = variable_name_and_remedy(&found);
         let name = format!("`{name}`");
         if !names.contains(&name) {
             placeholders.push(format!("`{}`", sanitize_for_message(&found[0])));
@@ -259,7 +260,7 @@ pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
 mod tests {
     use super::*;
 
-    fn test_variable(name: &str) -> Option<String> {
+    fn lookup_test_variable(name: &str) -> Option<String> {
         match name {
             "API_KEY" => Some("k1".to_owned()),
             "EMPTY" => Some(String::new()),
@@ -278,7 +279,11 @@ mod tests {
             ("${EMPTY:-8000}${EMPTY-8000}", "8000"),
             ("$EMPTY", ""),
         ] {
-            assert_eq!(expand(text, &test_variable).as_deref(), Some(expected), "{text}");
+            assert_eq!(
+                expand(text, &lookup_test_variable).as_deref(),
+                Some(expected),
+                "{text}"
+            );
         }
         for text in [
             "plain",
@@ -292,7 +297,7 @@ mod tests {
             "__init__",
             "<b>",
         ] {
-            assert_eq!(expand(text, &test_variable), None, "{text}");
+            assert_eq!(expand(text, &lookup_test_variable), None, "{text}");
         }
     }
 
@@ -336,19 +341,19 @@ mod tests {
             ),
         ] {
             let left = expand(text, &|_| None).unwrap();
-            let (said, done) = unresolved_error(&left).unwrap();
+            let (said, done) = unresolved_problem_and_remedy(&left).unwrap();
             assert!(
                 said.starts_with(problem) && done.starts_with(remedy),
                 "{text}: {said}; {done}"
             );
         }
-        let left = expand("http://$API_KEY:$PORT/${STAGE}/$PORT", &test_variable).unwrap();
-        let (said, done) = unresolved_error(&left).unwrap();
+        let left = expand("http://$API_KEY:$PORT/${STAGE}/$PORT", &lookup_test_variable).unwrap();
+        let (said, done) = unresolved_problem_and_remedy(&left).unwrap();
         assert_eq!(said, "unresolved placeholders `$PORT`, `${STAGE}`");
         assert!(
             done.starts_with("set the variables `PORT`, `STAGE`, or run"),
             "{done}"
         );
-        assert_eq!(unresolved_error("plain"), None);
+        assert_eq!(unresolved_problem_and_remedy("plain"), None);
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use weir_config::{KeyPath, Location, MapEntry, Node, Value, did_you_mean, sanitize_for_message};
 
 use super::diagnostics::Diagnostics;
-use super::placeholders::unresolved_error;
+use super::placeholders::unresolved_problem_and_remedy;
 
 /// The fields that name, date or tag a record, and do not affect its behavior.
 const METADATA_FIELDS: [&str; 8] = [
@@ -23,13 +23,13 @@ const METADATA_FIELDS: [&str; 8] = [
 ];
 
 /// Returns the entry for `key`. A null value counts as absent.
-fn find<'a>(entries: &'a [MapEntry], key: &str) -> Option<&'a MapEntry> {
+fn find_entry<'a>(entries: &'a [MapEntry], key: &str) -> Option<&'a MapEntry> {
     let is = |entry: &&MapEntry| *entry.key == *key && entry.node.value != Value::Null;
     entries.iter().find(is)
 }
 
 /// Returns the elements of a list. Any other value counts as a list of one.
-fn elements(node: &Node) -> &[Node] {
+fn as_list(node: &Node) -> &[Node] {
     match &node.value {
         Value::List(nodes) => nodes,
         _ => std::slice::from_ref(node),
@@ -43,7 +43,7 @@ pub(crate) struct Record<'a> {
     entries: &'a [MapEntry],
     /// The fallback values for absent fields.
     defaults: Option<Defaults<'a>>,
-    read_keys: RefCell<Vec<&'a str>>,
+    consumed_keys: RefCell<Vec<&'a str>>,
     pub(crate) diagnostics: &'a Diagnostics,
 }
 
@@ -58,7 +58,7 @@ impl Defaults<'_> {
     /// Returns the mapping under `key`.
     pub(crate) fn child(&self, key: &str) -> Option<Self> {
         let location = self.location.child(key);
-        match &find(self.entries, key)?.node.value {
+        match &find_entry(self.entries, key)?.node.value {
             Value::Map(entries) => Some(Self { location, entries }),
             _ => None,
         }
@@ -73,7 +73,7 @@ impl<'a> Record<'a> {
             Value::Map(entries) => entries.as_slice(),
             Value::Null => &[],
             Value::Scalar(_) | Value::List(_) => {
-                let problem = format!("expected a mapping, found {}", node.kind());
+                let problem = format!("expected a mapping, found {}", node.describe_kind());
                 notes.error(&at, problem, "use `key: value` lines");
                 &[]
             }
@@ -93,7 +93,7 @@ impl<'a> Record<'a> {
             location: at,
             entries,
             defaults: None,
-            read_keys: RefCell::new(METADATA_FIELDS.to_vec()),
+            consumed_keys: RefCell::new(METADATA_FIELDS.to_vec()),
             diagnostics: notes,
         }
     }
@@ -116,8 +116,8 @@ impl<'a> Record<'a> {
 
     /// Returns the entry for `key`, or its default. A null value counts as absent.
     fn entry(&self, key: &str) -> Option<&'a MapEntry> {
-        let explicit = find(self.entries, key);
-        explicit.or_else(|| find(self.defaults.as_ref()?.entries, key))
+        let explicit = find_entry(self.entries, key);
+        explicit.or_else(|| find_entry(self.defaults.as_ref()?.entries, key))
     }
 
     /// Returns the location of `key`, with the record's origin if the key is absent.
@@ -131,7 +131,7 @@ impl<'a> Record<'a> {
     }
 
     /// Reports an error in the field `key`.
-    pub(crate) fn error(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
+    pub(crate) fn report_error(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
         self.diagnostics.error(&self.location_of(key), problem, remedy);
     }
 
@@ -141,37 +141,37 @@ impl<'a> Record<'a> {
     }
 
     /// Returns the elements of the list under `key`.
-    fn nodes(&self, key: &'static str) -> &'a [Node] {
-        self.node(key).map_or(&[], elements)
+    fn read_list(&self, key: &'static str) -> &'a [Node] {
+        self.read_node(key).map_or(&[], as_list)
     }
 
     /// Marks `key` as read, and returns its value unless that is null.
-    fn node(&self, key: &'static str) -> Option<&'a Node> {
-        self.read_keys.borrow_mut().push(key);
+    fn read_node(&self, key: &'static str) -> Option<&'a Node> {
+        self.consumed_keys.borrow_mut().push(key);
         self.entry(key).map(|entry| &entry.node)
     }
 
     /// Returns whether `key` has a non-null value, without marking it as read.
-    pub(crate) fn has(&self, key: &str) -> bool {
-        find(self.entries, key).is_some()
+    pub(crate) fn has_field(&self, key: &str) -> bool {
+        find_entry(self.entries, key).is_some()
     }
 
     /// Marks `key` as read, and returns whether it has a value other than null or an empty list.
     pub(crate) fn is_set(&self, key: &'static str) -> bool {
-        self.node(key).is_some_and(|node| !node.is_empty_list())
+        self.read_node(key).is_some_and(|node| !node.is_empty_list())
     }
 
     /// Returns the scalar value of `key`.
     pub(crate) fn text(&self, key: &'static str) -> Option<&'a str> {
-        let node = self.node(key)?;
-        self.scalar(node, &self.location_of(key))
+        let node = self.read_node(key)?;
+        self.expect_scalar(node, &self.location_of(key))
     }
 
-    fn scalar(&self, node: &'a Node, at: &Location) -> Option<&'a str> {
+    fn expect_scalar(&self, node: &'a Node, at: &Location) -> Option<&'a str> {
         match &node.value {
-            Value::Scalar(text) => match unresolved_error(text) {
+            Value::Scalar(text) => match unresolved_problem_and_remedy(text) {
                 None => {
-                    self.diagnostics.substitutions.record_read(text, at);
+                    self.diagnostics.substitutions.mark_text_read(text, at);
                     Some(text)
                 }
                 Some((problem, remedy)) => {
@@ -180,7 +180,7 @@ impl<'a> Record<'a> {
                 }
             },
             _ => {
-                let problem = format!("expected a single value, found {}", node.kind());
+                let problem = format!("expected a single value, found {}", node.describe_kind());
                 // YAML parses an unquoted header such as `- X-A: b` as a mapping.
                 let remedy = match &node.value {
                     Value::Map(entries) if entries.len() == 1 => {
@@ -200,18 +200,18 @@ impl<'a> Record<'a> {
         let parsed = text.parse().ok();
         if parsed.is_none() {
             let problem = format!("invalid {type_name} `{}`", sanitize_for_message(text));
-            self.error(key, problem, "");
+            self.report_error(key, problem, "");
         }
         parsed
     }
 
     /// Returns the boolean value of `key`, or `default`. Accepts the same spellings as Kong's YAML parser.
-    pub(crate) fn flag(&self, key: &'static str, default: bool) -> bool {
-        self.optional_flag(key).unwrap_or(default)
+    pub(crate) fn read_flag(&self, key: &'static str, default: bool) -> bool {
+        self.read_optional_flag(key).unwrap_or(default)
     }
 
     /// Returns the boolean value of `key`, or `None` if it is absent or invalid.
-    pub(crate) fn optional_flag(&self, key: &'static str) -> Option<bool> {
+    pub(crate) fn read_optional_flag(&self, key: &'static str) -> Option<bool> {
         let text = self.text(key)?;
         match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "y" => Some(true),
@@ -219,7 +219,7 @@ impl<'a> Record<'a> {
             _ => {
                 let shown_text = sanitize_for_message(text);
                 let problem = format!("invalid value `{shown_text}`: expected `true` or `false`");
-                self.error(key, problem, "");
+                self.report_error(key, problem, "");
                 None
             }
         }
@@ -227,43 +227,46 @@ impl<'a> Record<'a> {
 
     /// Returns the scalars in the list under `key`. A single scalar counts as a list of one.
     pub(crate) fn texts(&self, key: &'static str) -> Vec<&'a str> {
-        self.scalars(self.nodes(key), &self.location_of(key))
+        self.expect_scalars(self.read_list(key), &self.location_of(key))
     }
 
-    fn scalars(&self, nodes: &'a [Node], at: &Location) -> Vec<&'a str> {
-        nodes.iter().filter_map(|node| self.scalar(node, at)).collect()
+    fn expect_scalars(&self, nodes: &'a [Node], at: &Location) -> Vec<&'a str> {
+        nodes
+            .iter()
+            .filter_map(|node| self.expect_scalar(node, at))
+            .collect()
     }
 
     /// Like [`Self::texts`], but skips values with unresolved placeholders and reports a finding for each. `instead` describes
     /// the consequence.
-    pub(crate) fn resolved_texts(&self, key: &'static str, instead: &str) -> Vec<&'a str> {
-        let nodes = self.nodes(key);
+    pub(crate) fn read_texts_skipping_unresolved(&self, key: &'static str, instead: &str) -> Vec<&'a str> {
+        let nodes = self.read_list(key);
         let known = nodes.iter().filter_map(|node| match &node.value {
-            Value::Scalar(text) if unresolved_error(text).is_some() => {
-                let (problem, remedy) = unresolved_error(text).unwrap_or_default();
+            Value::Scalar(text) if unresolved_problem_and_remedy(text).is_some() => {
+                let (problem, remedy) = unresolved_problem_and_remedy(text).unwrap_or_default();
                 let at = node.at(self.location.child(key).path);
                 let instead = format!("{instead}: {remedy}");
                 self.diagnostics.warn(&at, problem, instead);
                 None
             }
-            _ => self.scalar(node, &self.location_of(key)),
+            _ => self.expect_scalar(node, &self.location_of(key)),
         });
         known.collect()
     }
 
     /// Returns the record under `key`, or an empty one if there is none.
-    pub(crate) fn record(&self, key: &'static str) -> Record<'a> {
+    pub(crate) fn read_record(&self, key: &'static str) -> Record<'a> {
         let path = self.location.child(key).path;
-        let Some(node) = self.node(key) else {
+        let Some(node) = self.read_node(key) else {
             return Record {
                 location: self.location_of(key),
                 entries: &[],
                 defaults: None,
-                read_keys: RefCell::default(),
+                consumed_keys: RefCell::default(),
                 diagnostics: self.diagnostics,
             };
         };
-        let defaults = self.defaults.as_ref().filter(|_| self.has(key));
+        let defaults = self.defaults.as_ref().filter(|_| self.has_field(key));
         Record {
             defaults: defaults.and_then(|defaults| defaults.child(key)),
             ..Record::new(node, path, self.diagnostics)
@@ -273,12 +276,12 @@ impl<'a> Record<'a> {
     /// Returns the records in the list under `key`.
     pub(crate) fn records(&self, key: &'static str) -> Vec<Record<'a>> {
         let path = self.location.child(key).path;
-        let Some(node) = self.node(key) else {
+        let Some(node) = self.read_node(key) else {
             return Vec::new();
         };
         let Value::List(nodes) = &node.value else {
-            let problem = format!("expected a list, found {}", node.kind());
-            self.error(key, problem, "start each item with `- `");
+            let problem = format!("expected a list, found {}", node.describe_kind());
+            self.report_error(key, problem, "start each item with `- `");
             return Vec::new();
         };
         let record = |(index, node)| Record::new(node, path.element(index), self.diagnostics);
@@ -286,48 +289,48 @@ impl<'a> Record<'a> {
     }
 
     /// Returns each key of the mapping under `key`, with its scalar values.
-    pub(crate) fn text_map(&self, key: &'static str) -> Vec<(&'a str, Vec<&'a str>)> {
-        let record = self.record(key);
-        let texts = |entry: &'a MapEntry| self.scalars(elements(&entry.node), &record.location);
+    pub(crate) fn read_text_map(&self, key: &'static str) -> Vec<(&'a str, Vec<&'a str>)> {
+        let record = self.read_record(key);
+        let texts = |entry: &'a MapEntry| self.expect_scalars(as_list(&entry.node), &record.location);
         let entries: &'a [MapEntry] = record.entries;
         entries.iter().map(|entry| (&*entry.key, texts(entry))).collect()
     }
 
     /// Returns the name or ID by which `key` refers to another record, given as a scalar or in a nested record.
-    pub(crate) fn reference(&self, key: &'static str) -> Option<&'a str> {
+    pub(crate) fn read_reference(&self, key: &'static str) -> Option<&'a str> {
         let is_record = |entry: &&MapEntry| *entry.key == *key && matches!(entry.node.value, Value::Map(_));
         if self.entries.iter().any(|entry| is_record(&entry)) {
-            return self.record(key).name();
+            return self.read_record(key).name_or_id();
         }
         self.text(key)
     }
 
     /// Marks `keys` as read without a finding, because they do not change Weir's behavior.
-    pub(crate) fn ignore(&self, keys: &[&'static str]) {
-        self.read_keys.borrow_mut().extend(keys);
+    pub(crate) fn ignore_fields(&self, keys: &[&'static str]) {
+        self.consumed_keys.borrow_mut().extend(keys);
     }
 
     /// Marks the fields that only hold YAML anchors as read.
-    pub(crate) fn ignore_anchors(&self) {
+    pub(crate) fn ignore_yaml_anchors(&self) {
         let entries: &'a [MapEntry] = self.entries;
         let names = entries.iter().map(|entry| &*entry.key);
         let anchors = names.filter(|name| name.starts_with(['_', '.']) || name.starts_with("x-"));
-        self.read_keys.borrow_mut().extend(anchors);
+        self.consumed_keys.borrow_mut().extend(anchors);
     }
 
     /// Returns the names or IDs in the list under `key`, whose elements are scalars or records.
-    pub(crate) fn references(&self, key: &'static str) -> Vec<&'a str> {
-        let nodes = self.nodes(key);
+    pub(crate) fn read_references(&self, key: &'static str) -> Vec<&'a str> {
+        let nodes = self.read_list(key);
         let path = self.location.child(key).path;
         let reference = |(index, node): (usize, &'a Node)| match &node.value {
-            Value::Map(_) => Record::new(node, path.element(index), self.diagnostics).name(),
-            _ => self.scalar(node, &self.location_of(key)),
+            Value::Map(_) => Record::new(node, path.element(index), self.diagnostics).name_or_id(),
+            _ => self.expect_scalar(node, &self.location_of(key)),
         };
         nodes.iter().enumerate().filter_map(reference).collect()
     }
 
     /// Returns the name or ID by which other records refer to this one.
-    fn name(&self) -> Option<&'a str> {
+    fn name_or_id(&self) -> Option<&'a str> {
         let names = ["name", "username", "custom_id", "id"].into_iter();
         names.filter_map(|key| self.text(key)).next()
     }
@@ -342,9 +345,9 @@ impl<'a> Record<'a> {
     }
 
     /// Reports each unread field as an error, as Kong does, because a misspelled field may have been meant to restrict access.
-    pub(crate) fn reject_unknown(&self) {
+    pub(crate) fn reject_unknown_fields(&self) {
         for (at, name) in self.unread_fields() {
-            let known = self.read_keys.borrow();
+            let known = self.consumed_keys.borrow();
             let mut remedy = did_you_mean(&name, known.iter().copied());
             if remedy.is_empty() {
                 remedy = "remove it, it is not a Kong 3.9 field either".to_owned();
@@ -356,7 +359,7 @@ impl<'a> Record<'a> {
 
     /// Returns the location and name of each field that was not read.
     fn unread_fields(&self) -> Vec<(Location, Arc<str>)> {
-        let known = self.read_keys.borrow();
+        let known = self.consumed_keys.borrow();
         let is_unread = |entry: &&MapEntry| {
             let is_known = known.iter().any(|known| **known == *entry.key);
             !is_known && !entry.node.is_empty_list()

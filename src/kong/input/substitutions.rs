@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use weir_config::document::Secret;
+use weir_config::document::InterpolatedString;
 use weir_config::{ConfigError, Location, Template};
 
 /// The texts of a file in which variables were expanded. If there are none, all text is literal.
 #[derive(Default)]
 pub(crate) struct Substitutions {
     /// The expanded texts, keyed by memory address.
-    texts: BTreeMap<usize, ExpandedText>,
+    texts_by_address: BTreeMap<usize, ExpandedText>,
     /// The names of the file's variables and of the derived variables.
     variable_names: RefCell<HashSet<String>>,
     /// The name of each derived variable, by its source variable and its value.
@@ -40,7 +40,7 @@ pub(crate) struct VariableSpan {
     pub(crate) variable: String,
     /// The text that a reference to the variable yields; `None` if it is blank or unset.
     pub(crate) value: Option<String>,
-    pub(crate) is_vault: bool,
+    pub(crate) is_vault_reference: bool,
     pub(crate) has_default: bool,
     /// Whether the value is kept out of the output.
     pub(crate) is_secret: Cell<bool>,
@@ -48,14 +48,14 @@ pub(crate) struct VariableSpan {
 
 /// The form in which a Weir setting holds a literal text.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Encoding {
+pub(crate) enum LiteralEncoding {
     Plain,
     Template,
     Regex,
     Base64,
 }
 
-impl Encoding {
+impl LiteralEncoding {
     fn encode(self, text: &str) -> String {
         match self {
             Self::Plain => text.to_owned(),
@@ -66,7 +66,7 @@ impl Encoding {
     }
 
     /// Whether `text` means the same without encoding.
-    fn is_optional_for(self, text: &str) -> bool {
+    fn can_skip_encoding(self, text: &str) -> bool {
         match self {
             Self::Regex => !text.contains(|c| r"\.+*?()|[]{}^$".contains(c)),
             _ => self.encode(text) == text,
@@ -84,7 +84,7 @@ impl Encoding {
 }
 
 impl Substitutions {
-    pub(crate) fn record(&mut self, text: &Arc<str>, spans: Vec<VariableSpan>) {
+    pub(crate) fn record_expansion(&mut self, text: &Arc<str>, spans: Vec<VariableSpan>) {
         let names = spans.iter().map(|span| span.variable.clone());
         self.variable_names.get_mut().extend(names);
         let expanded = ExpandedText {
@@ -92,26 +92,26 @@ impl Substitutions {
             spans,
             location: RefCell::default(),
         };
-        self.texts.insert(text.as_ptr().addr(), expanded);
+        self.texts_by_address.insert(text.as_ptr().addr(), expanded);
     }
 
     /// Returns the expanded text that `slice` borrows from, and its range in that text.
-    fn find(&self, slice: &str) -> Option<(&ExpandedText, Range<usize>)> {
+    fn find_containing_text(&self, slice: &str) -> Option<(&ExpandedText, Range<usize>)> {
         let address = slice.as_ptr().addr();
-        let (base, expanded) = self.texts.range(..=address).next_back()?;
+        let (base, expanded) = self.texts_by_address.range(..=address).next_back()?;
         let range = address - base..address - base + slice.len();
         (range.end <= expanded.text.len()).then_some((expanded, range))
     }
 
-    pub(crate) fn record_read(&self, text: &str, at: &Location) {
-        if let Some((expanded, _)) = self.find(text) {
+    pub(crate) fn mark_text_read(&self, text: &str, at: &Location) {
+        if let Some((expanded, _)) = self.find_containing_text(text) {
             expanded.location.borrow_mut().get_or_insert_with(|| at.clone());
         }
     }
 
     /// Declares that `slice` reaches the output only through [`Self::secret`].
     pub(crate) fn mark_secret(&self, slice: &str) {
-        if let Some((expanded, range)) = self.find(slice) {
+        if let Some((expanded, range)) = self.find_containing_text(slice) {
             let spans = expanded.spans_in(&range);
             spans.for_each(|span| span.is_secret.set(true));
         }
@@ -119,29 +119,29 @@ impl Substitutions {
 
     /// Returns `slice` in `encoding`, with references to its variables. A reference cannot truncate or encode a value, so a
     /// slice that needs either is read from a new variable, and reported.
-    pub(crate) fn secret(&self, slice: &str, encoding: Encoding) -> Secret {
+    pub(crate) fn secret(&self, slice: &str, encoding: LiteralEncoding) -> InterpolatedString {
         self.mark_secret(slice);
         let encoded = encoding.encode(slice);
-        let found = self.find(slice);
+        let found = self.find_containing_text(slice);
         let first = found.as_ref().and_then(|(text, at)| text.spans_in(at).next());
         let (Some((expanded, range)), Some(first)) = (&found, first) else {
-            return Secret::literal(encoded);
+            return InterpolatedString::literal(encoded);
         };
-        let (mut secret, mut done, mut is_exact) = (Secret::default(), range.start, true);
+        let (mut secret, mut done, mut is_exact) = (InterpolatedString::default(), range.start, true);
         for span in expanded.spans_in(range) {
             let part = span.range.start.max(range.start)..span.range.end.min(range.end);
             let value = &expanded.text[part.clone()];
-            is_exact &= span.value.as_deref() == Some(value) && encoding.is_optional_for(value);
+            is_exact &= span.value.as_deref() == Some(value) && encoding.can_skip_encoding(value);
             secret.text += &encoding.encode(&expanded.text[done..part.start]);
             secret.push_variable(&span.variable, &encoding.encode(value));
             done = part.end;
         }
         secret.text += &encoding.encode(&expanded.text[done..range.end]);
-        if is_exact && secret.text == encoded && secret.survives_expansion() {
-            if encoding == Encoding::Regex {
+        if is_exact && secret.text == encoded && secret.are_references_expandable() {
+            if encoding == LiteralEncoding::Regex {
                 let problem = format!("the output reads `{}` as a regular expression", first.variable);
                 let remedy = "escape any special characters in its value";
-                self.report(expanded, problem, remedy.to_owned());
+                self.report_finding(expanded, problem, remedy.to_owned());
             }
             return secret;
         }
@@ -149,8 +149,8 @@ impl Substitutions {
         let (variable, form) = (&first.variable, encoding.description());
         let problem = format!("`{variable}` cannot be used as it is, so the output reads `{name}`");
         let value = "the value of this setting, without any header name, parameter name or path";
-        self.report(expanded, problem, format!("set `{name}` to {value}{form}"));
-        let mut secret = Secret::default();
+        self.report_finding(expanded, problem, format!("set `{name}` to {value}{form}"));
+        let mut secret = InterpolatedString::default();
         secret.push_variable(&name, &encoded);
         secret
     }
@@ -170,7 +170,7 @@ impl Substitutions {
         name.clone()
     }
 
-    fn report(&self, expanded: &ExpandedText, problem: String, remedy: String) {
+    fn report_finding(&self, expanded: &ExpandedText, problem: String, remedy: String) {
         if let Some(at) = &*expanded.location.borrow() {
             self.findings.borrow_mut().push(ConfigError {
                 origin: at.origin.clone(),
@@ -183,7 +183,7 @@ impl Substitutions {
 
     /// Returns the spans that the converter has read, each with its text and location.
     fn used_spans(&self) -> impl Iterator<Item = (&ExpandedText, Location, &VariableSpan)> {
-        let texts = self.texts.values();
+        let texts = self.texts_by_address.values();
         let spans = texts.flat_map(|expanded| expanded.spans.iter().map(move |span| (expanded, span)));
         spans.filter_map(|(expanded, span)| Some((expanded, expanded.location.borrow().clone()?, span)))
     }
@@ -202,16 +202,16 @@ impl Substitutions {
     /// Reports the variables that were inlined instead of referenced, and returns all findings. Calls `on_error` with the
     /// location, problem and remedy for each value that must not be written: a vault secret, or the dummy value of an unset
     /// variable.
-    pub(crate) fn finish(
+    pub(crate) fn collect_findings(
         &self,
-        variables: Variables<'_>,
+        variables: VariableLookup<'_>,
         on_error: impl Fn(&Location, String, &str),
     ) -> Vec<ConfigError> {
         for (expanded, at, span) in self.used_spans().filter(|(.., span)| !span.is_secret.get()) {
             let name = &span.variable;
             if span.value.is_some() && variables(name).is_none() {
                 on_error(&at, format!("the variable `{name}` is not set"), "set it");
-            } else if span.value.is_some() && span.is_vault {
+            } else if span.value.is_some() && span.is_vault_reference {
                 let reason = "because this setting takes no references";
                 let problem = format!("the vault secret `{name}` would be written into the output, {reason}");
                 let remedy =
@@ -220,7 +220,7 @@ impl Substitutions {
             } else {
                 let problem = format!("the current value or default of `{name}` is written into the output");
                 let remedy = "convert the file again if it changes";
-                self.report(expanded, problem, remedy.to_owned());
+                self.report_finding(expanded, problem, remedy.to_owned());
             }
         }
         let mut findings = self.findings.take();
@@ -241,4 +241,4 @@ impl ExpandedText {
 }
 
 /// Looks up a variable of the environment.
-pub type Variables<'v> = &'v dyn Fn(&str) -> Option<String>;
+pub type VariableLookup<'v> = &'v dyn Fn(&str) -> Option<String>;

@@ -8,24 +8,24 @@ use weir_config::{KeyPath, Node, sanitize_for_message};
 use super::plugin::{Plugin, Scope};
 use super::plugin_kinds::{AUTH_PLUGINS, may_deny};
 use super::schema::{
-    CONSUMER_KEYS, GROUP_KEYS, LEGACY_VERSIONS, ROUTE_KEYS, SERVICE_KEYS, TARGET_KEYS, UNSUPPORTED_KEYS,
-    UPSTREAM_KEYS, check_version,
+    CONSUMER_KEYS, GROUP_KEYS, LEGACY_FORMAT_VERSIONS, ROUTE_KEYS, SERVICE_KEYS, TARGET_KEYS,
+    UNSUPPORTED_TOP_LEVEL_KEYS, UPSTREAM_KEYS, check_version,
 };
 use crate::input::{Defaults, Diagnostics, Record};
 
 /// Pairs each `-advanced` plugin with the basic plugin whose configuration it extends.
-const ADVANCED_ALIASES: [(&str, &str); 2] = [
+const ADVANCED_TO_BASIC_PLUGINS: [(&str, &str); 2] = [
     ("request-transformer-advanced", "request-transformer"),
     ("response-transformer-advanced", "response-transformer"),
 ];
 
 /// Selects the field of a [`Scope`] for one kind of entity.
-type ScopeField = fn(&mut Scope) -> &mut Option<usize>;
+type ScopeFieldAccessor = fn(&mut Scope) -> &mut Option<usize>;
 
 /// The entities of a Kong file, with their references resolved.
 pub(crate) struct Model<'a> {
     /// Whether a path with special characters is a regular expression even without a leading `~` (Kong before 3.0).
-    pub(crate) has_implicit_regex: bool,
+    pub(crate) has_unprefixed_regex_paths: bool,
     /// Whether Kong exported the file, so that its passwords are hashed.
     pub(crate) has_hashed_passwords: bool,
     pub(crate) services: Vec<Entity<'a>>,
@@ -43,7 +43,7 @@ pub(crate) struct Model<'a> {
     /// The top-level group assignments for the `acl` plugin.
     pub(crate) acls: Vec<Record<'a>>,
     /// The consumer group memberships, as Kong exports them.
-    pub(crate) memberships: Vec<Record<'a>>,
+    pub(crate) group_memberships: Vec<Record<'a>>,
     pub(crate) plugins: Vec<Plugin<'a>>,
     /// The indexes of the plugins that are not scoped to consumers, by their route and service.
     plugins_by_scope: HashMap<(Option<usize>, Option<usize>), Vec<usize>>,
@@ -74,7 +74,7 @@ impl<'a> Entity<'a> {
     /// Creates an entity from a record whose known keys are `fields`. Its name is the first of `names` that is set, or else its
     /// ID.
     fn new(record: Record<'a>, fields: &[&'static str], names: &[&'static str]) -> Self {
-        record.ignore(fields);
+        record.ignore_fields(fields);
         let id = record.text("id");
         let name = names.iter().find_map(|key| record.text(key));
         Self {
@@ -109,17 +109,18 @@ impl<'a> Model<'a> {
             records.map(|record| Entity::new(record, fields, names)).collect()
         };
         // decK's defaults take precedence over Kong's.
-        let defaults = root.record("_info").record("defaults");
+        let defaults = root.read_record("_info").read_record("defaults");
         let [of_services, of_routes, of_upstreams, of_targets] =
-            ["service", "route", "upstream", "target"].map(|key| defaults.record(key).to_defaults());
-        defaults.reject_unknown();
+            ["service", "route", "upstream", "target"].map(|key| defaults.read_record(key).to_defaults());
+        defaults.reject_unknown_fields();
         let with = |entities: Vec<Entity<'a>>, defaults: &Defaults<'a>| -> Vec<Entity<'a>> {
             let entities = entities.into_iter();
             entities.map(|entity| entity.with_defaults(defaults)).collect()
         };
         let mut model = Self {
-            has_implicit_regex: version.is_some_and(|version| LEGACY_VERSIONS.contains(&version)),
-            has_hashed_passwords: !root.flag("_transform", true),
+            has_unprefixed_regex_paths: version
+                .is_some_and(|version| LEGACY_FORMAT_VERSIONS.contains(&version)),
+            has_hashed_passwords: !root.read_flag("_transform", true),
             services: with(named("services", &SERVICE_KEYS, &["name"]), &of_services),
             routes: Vec::new(),
             upstreams: with(named("upstreams", &UPSTREAM_KEYS, &["name"]), &of_upstreams),
@@ -130,7 +131,7 @@ impl<'a> Model<'a> {
             passwords: root.records("basicauth_credentials"),
             jwt_issuers: root.records("jwt_secrets"),
             acls: root.records("acls"),
-            memberships: root.records("consumer_group_consumers"),
+            group_memberships: root.records("consumer_group_consumers"),
             plugins: Vec::new(),
             plugins_by_scope: HashMap::new(),
             has_authentication: false,
@@ -138,15 +139,15 @@ impl<'a> Model<'a> {
         model.read_routes(&root, &of_routes);
         model.read_targets(&root, &of_targets);
         model.read_plugins(&root);
-        root.warn_unsupported(&UNSUPPORTED_KEYS);
-        root.ignore_anchors();
-        root.reject_unknown();
+        root.warn_unsupported(&UNSUPPORTED_TOP_LEVEL_KEYS);
+        root.ignore_yaml_anchors();
+        root.reject_unknown_fields();
         let routes = model.routes.iter().map(|route| &route.entity);
         let others = [&model.services, &model.upstreams, &model.consumers, &model.groups];
         let entities = others.into_iter().flatten().chain(routes);
-        entities.for_each(|entity| entity.record.reject_unknown());
+        entities.for_each(|entity| entity.record.reject_unknown_fields());
         for target in &model.targets {
-            target.record.reject_unknown();
+            target.record.reject_unknown_fields();
         }
         model
     }
@@ -160,7 +161,7 @@ impl<'a> Model<'a> {
             }
         }
         for record in root.records("routes") {
-            let service = resolve_index(&self.services, &record, "service");
+            let service = resolve_entity_index(&self.services, &record, "service");
             let entity = Entity::new(record, &ROUTE_KEYS, &["name"]).with_defaults(defaults);
             self.routes.push(Route { entity, service });
         }
@@ -169,14 +170,14 @@ impl<'a> Model<'a> {
     fn read_targets(&mut self, root: &Record<'a>, defaults: &Defaults<'a>) {
         for (index, upstream) in self.upstreams.iter().enumerate() {
             for record in upstream.record.records("targets") {
-                record.ignore(&TARGET_KEYS);
+                record.ignore_fields(&TARGET_KEYS);
                 let (record, upstream) = (record.with_defaults(defaults), Some(index));
                 self.targets.push(Target { record, upstream });
             }
         }
         for record in root.records("targets") {
-            record.ignore(&TARGET_KEYS);
-            let upstream = resolve_index(&self.upstreams, &record, "upstream");
+            record.ignore_fields(&TARGET_KEYS);
+            let upstream = resolve_entity_index(&self.upstreams, &record, "upstream");
             let record = record.with_defaults(defaults);
             self.targets.push(Target { record, upstream });
         }
@@ -184,14 +185,14 @@ impl<'a> Model<'a> {
 
     fn read_plugins(&mut self, root: &Record<'a>) {
         let mut plugins = Vec::new();
-        let shared = root.record("_plugin_configs").to_defaults();
+        let shared = root.read_record("_plugin_configs").to_defaults();
         let mut add = |record: &Record<'a>, key: &'static str, scope: Scope| {
             let found = record.records(key).into_iter();
             plugins.extend(found.filter_map(|record| self.read_plugin(record, scope, &shared)));
         };
         add(root, "plugins", Scope::default());
         let routes = self.routes.iter().map(|route| &route.entity);
-        let owners: [(Vec<&Entity<'a>>, ScopeField); 4] = [
+        let owners: [(Vec<&Entity<'a>>, ScopeFieldAccessor); 4] = [
             (self.services.iter().collect(), |scope| &mut scope.service),
             (routes.collect(), |scope| &mut scope.route),
             (self.consumers.iter().collect(), |scope| &mut scope.consumer),
@@ -206,7 +207,7 @@ impl<'a> Model<'a> {
         }
         // Kong exports the limits of consumer groups under this key.
         add(root, "consumer_group_plugins", Scope::default());
-        for (advanced, plain) in ADVANCED_ALIASES {
+        for (advanced, plain) in ADVANCED_TO_BASIC_PLUGINS {
             // Kong runs both plugins on a request that has both.
             if !plugins.iter().any(|plugin| plugin.kind == plain) {
                 let advanced = plugins.iter_mut().filter(|plugin| plugin.kind == advanced);
@@ -231,27 +232,27 @@ impl<'a> Model<'a> {
             return None;
         };
         let route = self.routes.iter().map(|route| &route.entity);
-        let resolve = |entities: &[Entity<'a>], key| resolve_index(entities, &record, key);
+        let resolve = |entities: &[Entity<'a>], key| resolve_entity_index(entities, &record, key);
         let scope = Scope {
             service: parent.service.or(resolve(&self.services, "service")),
-            route: parent.route.or(resolve_index(route, &record, "route")),
+            route: parent.route.or(resolve_entity_index(route, &record, "route")),
             consumer: parent.consumer.or(resolve(&self.consumers, "consumer")),
             group: parent.group.or(resolve(&self.groups, "consumer_group")),
         };
-        record.ignore(&["protocols", "run_on", "ordering", "partials", "condition"]);
-        let is_enabled = record.flag("enabled", true);
-        let mut config = record.record("config");
+        record.ignore_fields(&["protocols", "run_on", "ordering", "partials", "condition"]);
+        let is_enabled = record.read_flag("enabled", true);
+        let mut config = record.read_record("config");
         if let Some(name) = record.text("_config") {
             match shared.child(name) {
                 Some(defaults) => config = config.with_defaults(&defaults),
                 None => {
                     let shown_name = sanitize_for_message(name);
                     let problem = format!("`{shown_name}` is not defined in `_plugin_configs`");
-                    record.error("_config", problem, "define it, or correct the name");
+                    record.report_error("_config", problem, "define it, or correct the name");
                 }
             }
         }
-        record.reject_unknown();
+        record.reject_unknown_fields();
         is_enabled.then_some(Plugin {
             kind,
             location: record.location,
@@ -263,12 +264,12 @@ impl<'a> Model<'a> {
     /// Returns the most specific plugin of `kind` for the route with index `route`: the route's, else its service's, else the
     /// global one. Ignores plugins that are scoped to consumers.
     pub(crate) fn plugin_for(&self, kind: &str, route: usize) -> Option<&Plugin<'a>> {
-        let found = self.plugins_for(route).filter(|plugin| plugin.kind == kind);
+        let found = self.route_plugins(route).filter(|plugin| plugin.kind == kind);
         found.max_by_key(|plugin| (plugin.scope.route.is_some(), plugin.scope.service.is_some()))
     }
 
     /// Returns all plugins that apply to the route with index `route`, except those scoped to consumers.
-    pub(crate) fn plugins_for(&self, route: usize) -> impl Iterator<Item = &Plugin<'a>> {
+    pub(crate) fn route_plugins(&self, route: usize) -> impl Iterator<Item = &Plugin<'a>> {
         let service = self.routes[route].service;
         let scopes = [
             (None, None),
@@ -285,24 +286,24 @@ impl<'a> Model<'a> {
     }
 
     /// Returns a plugin that may deny access to the route with index `route`.
-    pub(crate) fn access_plugin(&self, route: usize) -> Option<&Plugin<'a>> {
-        self.plugins_for(route).find(|plugin| may_deny(plugin))
+    pub(crate) fn access_control_plugin(&self, route: usize) -> Option<&Plugin<'a>> {
+        self.route_plugins(route).find(|plugin| may_deny(plugin))
     }
 }
 
 /// Returns the index of the entity that the field `key` of `record` references. Reports an unknown reference.
-pub(super) fn resolve_index<'e, 'a: 'e>(
+pub(super) fn resolve_entity_index<'e, 'a: 'e>(
     entities: impl IntoIterator<Item = &'e Entity<'a>>,
     record: &Record<'_>,
     key: &'static str,
 ) -> Option<usize> {
-    let reference = record.reference(key)?;
+    let reference = record.read_reference(key)?;
     let found = entities.into_iter().position(|entity| entity.matches(reference));
     if found.is_none() {
         let kind = key.replace('_', " ");
         let problem = format!("unknown {kind} `{}`", sanitize_for_message(reference));
         let remedy = "correct the name or add the entity, and merge partial files first";
-        record.error(key, problem, remedy);
+        record.report_error(key, problem, remedy);
     }
     found
 }

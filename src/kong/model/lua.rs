@@ -28,7 +28,7 @@ const PHASES: [&str; 11] = [
 
 /// The prefixes of the identifiers that a function needs to respond to a request, or to change more than its headers. `require`
 /// and similar functions allow anything.
-const RISKY_WORDS: [&str; 24] = [
+const RISKY_IDENTIFIER_PREFIXES: [&str; 24] = [
     "authenticate",
     "balancer",
     r"debug\.",
@@ -55,8 +55,8 @@ const RISKY_WORDS: [&str; 24] = [
     "_G",
 ];
 
-static RISKY_CODE: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(&format!(r"(?-u:\b)(?:{})", RISKY_WORDS.join("|"))).expect("a valid pattern")
+static RISKY_CODE_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!(r"(?-u:\b)(?:{})", RISKY_IDENTIFIER_PREFIXES.join("|"))).expect("a valid pattern")
 });
 
 /// Matches a `require` of a module that only transforms data.
@@ -72,24 +72,24 @@ static SET_HEADER_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Whether the functions of `plugin` may deny or respond to requests.
-pub(crate) fn may_respond(plugin: &Plugin<'_>) -> bool {
-    let code = functions(&plugin.config);
+pub(crate) fn may_answer_requests(plugin: &Plugin<'_>) -> bool {
+    let code = lua_snippets(&plugin.config);
     code.is_empty()
         || code
             .iter()
-            .any(|code| RISKY_CODE.is_match(&SAFE_REQUIRE_PATTERN.replace_all(code, "")))
+            .any(|code| RISKY_CODE_PATTERN.is_match(&SAFE_REQUIRE_PATTERN.replace_all(code, "")))
 }
 
 /// Returns the `X-` request headers that the functions of `plugin` set. Upstreams trust them, so clients must not be able to
 /// send them when the functions do not run.
-pub(crate) fn header_names<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
-    let code = functions(&plugin.config).into_iter();
+pub(crate) fn headers_set_by<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
+    let code = lua_snippets(&plugin.config).into_iter();
     let names = code.flat_map(|code| SET_HEADER_PATTERN.captures_iter(code));
     names
         .filter_map(|found| found.get(1).map(|name| name.as_str()))
         .collect()
 }
 
-fn functions<'a>(config: &Record<'a>) -> Vec<&'a str> {
+fn lua_snippets<'a>(config: &Record<'a>) -> Vec<&'a str> {
     PHASES.into_iter().flat_map(|phase| config.texts(phase)).collect()
 }

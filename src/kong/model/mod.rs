@@ -14,5 +14,5 @@ mod schema;
 
 pub(crate) use entities::{Entity, Model};
 pub(crate) use plugin::{Plugin, Scope};
-pub(crate) use plugin_kinds::{AUTH_PLUGINS, PluginSupport, may_deny, support};
-pub use plugin_kinds::{LIMIT_PLUGINS, OBSERVER_PLUGINS};
+pub(crate) use plugin_kinds::{AUTH_PLUGINS, PluginSupport, classify_support, may_deny};
+pub use plugin_kinds::{LIMIT_PLUGINS, OBSERVABILITY_PLUGINS};

@@ -22,7 +22,7 @@ const CONVERTED_PLUGINS: [&str; 7] = [
 ];
 
 /// The plugins that only observe traffic.
-pub const OBSERVER_PLUGINS: [&str; 14] = [
+pub const OBSERVABILITY_PLUGINS: [&str; 14] = [
     "acme",
     "datadog",
     "http-log",
@@ -40,7 +40,7 @@ pub const OBSERVER_PLUGINS: [&str; 14] = [
 ];
 
 /// The plugins that modify traffic but never deny access, so omitting them does not expose a service.
-const HARMLESS_PLUGINS: [&str; 10] = [
+const SAFE_TO_OMIT_PLUGINS: [&str; 10] = [
     "canary",
     "exit-transformer",
     "graphql-proxy-cache-advanced",
@@ -73,7 +73,8 @@ const RESPONDER_PLUGINS: [&str; 14] = [
 ];
 
 /// The plugins other than [`AUTH_PLUGINS`] that Weir converts and that can deny access.
-const ACCESS_PLUGINS: [&str; 4] = ["acl", "bot-detection", "ip-restriction", "request-termination"];
+const CONVERTED_ACCESS_CONTROL_PLUGINS: [&str; 4] =
+    ["acl", "bot-detection", "ip-restriction", "request-termination"];
 
 /// Whether Weir converts a plugin and, if not, the effect of omitting it.
 #[derive(Clone, Copy)]
@@ -85,33 +86,37 @@ pub(crate) enum PluginSupport {
     /// Not converted; omitting it does not affect access control.
     SafeToOmit,
     /// Not converted; omitting it affects neither clients nor upstreams.
-    Observer,
+    UnconvertedObservability,
     /// Not converted; in Kong it responds to requests or sends them elsewhere.
-    Responder,
+    UnconvertedResponder,
     /// Not converted; it may deny access.
-    AccessControl,
+    UnconvertedAccessControl,
 }
 
 /// Classifies `plugin` by Weir's support for it.
-pub(crate) fn support(plugin: &Plugin<'_>) -> PluginSupport {
+pub(crate) fn classify_support(plugin: &Plugin<'_>) -> PluginSupport {
     let kind = plugin.kind;
     match kind {
         _ if CONVERTED_PLUGINS.contains(&kind) || LIMIT_PLUGINS.contains(&kind) => PluginSupport::Converted,
-        _ if ACCESS_PLUGINS.contains(&kind) || AUTH_PLUGINS.contains(&kind) => {
+        _ if CONVERTED_ACCESS_CONTROL_PLUGINS.contains(&kind) || AUTH_PLUGINS.contains(&kind) => {
             PluginSupport::ConvertedAccessControl
         }
-        _ if OBSERVER_PLUGINS.contains(&kind) => PluginSupport::Observer,
-        _ if HARMLESS_PLUGINS.contains(&kind) => PluginSupport::SafeToOmit,
-        _ if RESPONDER_PLUGINS.contains(&kind) => PluginSupport::Responder,
-        _ if lua::LUA_PLUGINS.contains(&kind) && !lua::may_respond(plugin) => PluginSupport::SafeToOmit,
-        _ => PluginSupport::AccessControl,
+        _ if OBSERVABILITY_PLUGINS.contains(&kind) => PluginSupport::UnconvertedObservability,
+        _ if SAFE_TO_OMIT_PLUGINS.contains(&kind) => PluginSupport::SafeToOmit,
+        _ if RESPONDER_PLUGINS.contains(&kind) => PluginSupport::UnconvertedResponder,
+        _ if lua::LUA_PLUGINS.contains(&kind) && !lua::may_answer_requests(plugin) => {
+            PluginSupport::SafeToOmit
+        }
+        _ => PluginSupport::UnconvertedAccessControl,
     }
 }
 
 /// Whether `plugin` may deny access. Rate limits do not count, because they only deny temporarily.
 pub(crate) fn may_deny(plugin: &Plugin<'_>) -> bool {
     matches!(
-        support(plugin),
-        PluginSupport::ConvertedAccessControl | PluginSupport::AccessControl | PluginSupport::Responder
+        classify_support(plugin),
+        PluginSupport::ConvertedAccessControl
+            | PluginSupport::UnconvertedAccessControl
+            | PluginSupport::UnconvertedResponder
     )
 }

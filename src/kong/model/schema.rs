@@ -5,9 +5,9 @@ use weir_config::sanitize_for_message;
 use crate::input::Record;
 
 /// The format versions in which regex paths need no leading `~` (Kong before 3.0).
-pub(super) const LEGACY_VERSIONS: [&str; 2] = ["1.1", "2.1"];
+pub(super) const LEGACY_FORMAT_VERSIONS: [&str; 2] = ["1.1", "2.1"];
 
-const VERSIONS: [&str; 3] = ["1.1", "2.1", "3.0"];
+const FORMAT_VERSIONS: [&str; 3] = ["1.1", "2.1", "3.0"];
 
 /// The fields that Kong 3.9 accepts in each kind of record, whether or not Weir reads them.
 pub(super) const SERVICE_KEYS: [&str; 18] = [
@@ -95,7 +95,7 @@ pub(super) const GROUP_KEYS: [&str; 3] = ["consumers", "name", "plugins"];
 pub(super) const TARGET_KEYS: [&str; 4] = ["name", "target", "upstream", "weight"];
 
 /// The top-level keys that have no equivalent in Weir. Clients that use credentials of these kinds are rejected.
-pub(super) const UNSUPPORTED_KEYS: [&str; 22] = [
+pub(super) const UNSUPPORTED_TOP_LEVEL_KEYS: [&str; 22] = [
     "acme_storage",
     "ca_certificates",
     "certificates",
@@ -122,15 +122,15 @@ pub(super) const UNSUPPORTED_KEYS: [&str; 22] = [
 
 pub(super) fn check_version(root: &Record<'_>, version: Option<&str>) {
     let (problem, remedy) = match version {
-        Some(version) if VERSIONS.contains(&version) => return,
+        Some(version) if FORMAT_VERSIONS.contains(&version) => return,
         Some(version) => (
             format!("unsupported format version `{}`", sanitize_for_message(version)),
-            format!("use one of {}", VERSIONS.join(", ")),
+            format!("use one of {}", FORMAT_VERSIONS.join(", ")),
         ),
         None => (
             "missing, so the file is not a Kong declarative configuration".to_owned(),
             "use the output of `deck gateway dump` or `kong config db_export`".to_owned(),
         ),
     };
-    root.error("_format_version", problem, remedy);
+    root.report_error("_format_version", problem, remedy);
 }

@@ -3,21 +3,21 @@
 use weir_config::document::Item;
 use weir_config::sanitize_for_message;
 
-use crate::consumers::groups::{self, blocking_plugin};
+use crate::consumers::groups::{self, plugin_that_may_deny};
 use crate::input::{Diagnostics, Record};
 use crate::model::{Model, Plugin};
-use crate::section::OptionalKeys as _;
+use crate::section::PutIfPresent as _;
 
 /// Returns the authentication `plugins` that decide access. Those that allow anonymous clients count only if all do. A client
 /// must satisfy every returned plugin that does not allow anonymous clients.
 pub(crate) fn effective_plugins<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'a>> {
     let mut strict = plugins.clone();
-    strict.retain(|plugin| anonymous_ref(plugin).is_none());
+    strict.retain(|plugin| anonymous_consumer_ref(plugin).is_none());
     if strict.is_empty() { plugins } else { strict }
 }
 
 /// Returns the name or ID of the consumer that `plugin` uses for anonymous clients.
-pub(crate) fn anonymous_ref<'a>(plugin: &Plugin<'a>) -> Option<&'a str> {
+pub(crate) fn anonymous_consumer_ref<'a>(plugin: &Plugin<'a>) -> Option<&'a str> {
     let reference = plugin.config.text("anonymous");
     reference.filter(|reference| !reference.is_empty())
 }
@@ -41,33 +41,37 @@ pub(crate) fn auth(
                 runs_on_preflight = true;
             }
             "jwt" => {
-                from.extend(token_sources(config));
-                item.put_nonempty("tokens", token_settings(config));
-                runs_on_preflight |= config.flag("run_on_preflight", true);
+                from.extend(jwt_locations(config));
+                item.put_nonempty("tokens", convert_jwt_settings(config));
+                runs_on_preflight |= config.read_flag("run_on_preflight", true);
             }
             _ => {
-                from.extend(key_sources(config));
-                runs_on_preflight |= config.flag("run_on_preflight", true);
+                from.extend(api_key_locations(config));
+                runs_on_preflight |= config.read_flag("run_on_preflight", true);
             }
         }
-        hides |= config.flag("hide_credentials", false);
+        hides |= config.read_flag("hide_credentials", false);
         // Kong runs all plugins for an anonymous client, and the last one selects the consumer.
-        anonymous = anonymous_ref(plugin).and_then(|reference| anonymous_name(model, config, reference));
-        config.ignore(&[
+        anonymous =
+            anonymous_consumer_ref(plugin).and_then(|reference| anonymous_name(model, config, reference));
+        config.ignore_fields(&[
             "realm",
             "identity_realms",
             "secret_is_base64",
             "brute_force_protection",
         ]);
-        config.reject_unknown();
+        config.reject_unknown_fields();
     }
     let mut seen = std::collections::HashSet::new();
     from.retain(|source| seen.insert(source.clone()));
     item.put("from", Item::texts(origin, from));
-    let needs_each = plugins.len() > 1 && plugins.iter().all(|plugin| anonymous_ref(plugin).is_none());
-    item.set_flag("each_kind", needs_each);
-    item.set_flag("hide_credentials", hides);
-    item.set_some("anonymous", anonymous);
+    let needs_each = plugins.len() > 1
+        && plugins
+            .iter()
+            .all(|plugin| anonymous_consumer_ref(plugin).is_none());
+    item.set_if_true("each_kind", needs_each);
+    item.set_if_true("hide_credentials", hides);
+    item.set_if_some("anonymous", anonymous);
     match acl {
         Some(acl) => put_acl_groups(acl, &mut item, notes),
         // `acl` also applies to preflight requests.
@@ -80,14 +84,14 @@ pub(crate) fn auth(
 /// Adds the allowed or denied groups of `acl` to `item`.
 fn put_acl_groups(acl: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     let config = &acl.config;
-    let [allow, deny] = acl.access_lists();
+    let [allow, deny] = acl.allow_and_deny_lists();
     // Groups that do not belong to consumers come from plugins that Weir does not support.
-    config.ignore(&[
+    config.ignore_fields(&[
         "hide_groups_header",
         "always_use_authenticated_groups",
         "include_consumer_groups",
     ]);
-    config.reject_unknown();
+    config.reject_unknown_fields();
     // Like Kong, use only one of the two lists.
     let (key, groups) = if deny.1.is_empty() { allow } else { deny };
     if groups.is_empty() {
@@ -101,11 +105,11 @@ fn put_acl_groups(acl: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
 }
 
 /// Returns the headers, cookies and query parameters in which `jwt` looks for tokens.
-fn token_sources(config: &Record<'_>) -> Vec<String> {
+fn jwt_locations(config: &Record<'_>) -> Vec<String> {
     let names = |key: &'static str, default: &'static str| {
         let mut names = config.texts(key);
         // An explicitly empty list disables the default.
-        if names.is_empty() && !config.has(key) {
+        if names.is_empty() && !config.has_field(key) {
             names.extend(Some(default).filter(|name| !name.is_empty()));
         }
         names
@@ -123,10 +127,10 @@ fn token_sources(config: &Record<'_>) -> Vec<String> {
 }
 
 /// Builds the `tokens` section, with the claim checks of `jwt`.
-fn token_settings(config: &Record<'_>) -> Item {
+fn convert_jwt_settings(config: &Record<'_>) -> Item {
     let mut settings = Item::section(&config.location.origin);
     let issuer_claim = config.text("key_claim_name").filter(|claim| *claim != "iss");
-    settings.set_some("issuer_claim", issuer_claim);
+    settings.set_if_some("issuer_claim", issuer_claim);
     let claims = config.texts("claims_to_verify");
     if claims.contains(&"nbf") {
         // Kong tolerates no clock skew.
@@ -146,17 +150,17 @@ fn token_settings(config: &Record<'_>) -> Item {
 }
 
 /// Returns the headers and query parameters in which `key-auth` looks for keys.
-fn key_sources(config: &Record<'_>) -> Vec<String> {
+fn api_key_locations(config: &Record<'_>) -> Vec<String> {
     let mut names = config.texts("key_names");
     if names.is_empty() {
         names.push("apikey");
     }
     let sources = [
-        ("header", config.flag("key_in_header", true)),
-        ("query", config.flag("key_in_query", true)),
+        ("header", config.read_flag("key_in_header", true)),
+        ("query", config.read_flag("key_in_query", true)),
     ];
     let sources = sources.into_iter().filter(|(_, is_on)| *is_on);
-    if config.flag("key_in_body", false) {
+    if config.read_flag("key_in_body", false) {
         let problem = "API keys in the request body are not supported";
         let instead = "clients must send them in a header or query parameter";
         config.warn("key_in_body", problem, instead);
@@ -173,11 +177,11 @@ fn key_sources(config: &Record<'_>) -> Vec<String> {
 fn anonymous_name<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -> Option<&'a str> {
     let Some(index) = model.consumers.iter().position(|one| one.matches(reference)) else {
         let problem = "unknown consumer";
-        config.error("anonymous", problem, "add the consumer, or remove the field");
+        config.report_error("anonymous", problem, "add the consumer, or remove the field");
         return None;
     };
     let name = model.consumers[index].name;
-    if let Some(plugin) = blocking_plugin(model, index) {
+    if let Some(plugin) = plugin_that_may_deny(model, index) {
         let (kind, consumer) = (plugin.kind, sanitize_for_message(name));
         let problem = format!("`{kind}` may deny access to consumer `{consumer}`");
         config.warn("anonymous", problem, "unauthenticated requests get 401");

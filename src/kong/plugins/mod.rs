@@ -13,7 +13,7 @@ mod route_options;
 pub(crate) mod transformers;
 
 pub(crate) use authentication::{auth, effective_plugins};
-pub use rate_limiting::PolicyMapping;
+pub use rate_limiting::SyncPolicyMapping;
 pub use responses::redirect_to;
-pub(crate) use responses::{error_reply, redirect, termination_response};
+pub(crate) use responses::{convert_redirect, error_reply, termination_response};
 pub(crate) use route_options::ROUTE_PLUGINS;

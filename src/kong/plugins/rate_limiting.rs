@@ -7,7 +7,7 @@ use crate::consumers::groups;
 use crate::input::Diagnostics;
 use crate::model::{Model, Plugin};
 use crate::names::UniqueNames;
-use crate::section::OptionalKeys as _;
+use crate::section::PutIfPresent as _;
 
 /// The periods of `rate-limiting`.
 const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];
@@ -18,7 +18,7 @@ const QUEUE_REQUESTS_MAX: f64 = 65_536.0;
 
 /// How the `policy` of Kong's rate limits maps to a sync mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PolicyMapping {
+pub enum SyncPolicyMapping {
     /// The policy selects the mode: `local` stays `local`; `redis` and `cluster` become `gossip`.
     Followed,
     /// The policy is ignored, and all limits use the cluster's sync mode.
@@ -31,13 +31,13 @@ pub(crate) struct Rule {
     pub(crate) mode: &'static str,
     name: String,
     /// The path of `limit_by: path`. Kong counts all requests for exactly this path together, and the others by IP address.
-    shared_path: Option<String>,
+    limit_by_path: Option<String>,
     /// The plugin's `namespace`. Kong shares counters among all plugins in a namespace.
     pub(crate) namespace: Option<String>,
 }
 
 /// Converts `plugin` to a rule. The caller restricts it to the routes of the plugin's scope.
-pub(crate) fn rule(
+pub(crate) fn convert_to_rule(
     model: &Model<'_>,
     plugin: &Plugin<'_>,
     names: &mut UniqueNames,
@@ -45,12 +45,12 @@ pub(crate) fn rule(
 ) -> Rule {
     let config = &plugin.config;
     let mut item = Item::section(&plugin.location.origin);
-    let name = names.unique(&name(model, plugin));
+    let name = names.allocate(&rule_name(model, plugin));
     item.set("name", &name);
     let scope = plugin.scope;
     let consumer = |at: usize| format!("consumer:{}", model.consumers[at].name);
     let group = |at| format!("group:{}", groups::consumer_group_name(model, at));
-    item.set_some("for", scope.consumer.map(consumer).or(scope.group.map(group)));
+    item.set_if_some("for", scope.consumer.map(consumer).or(scope.group.map(group)));
     let is_advanced = plugin.kind == "rate-limiting-advanced";
     let by = if is_advanced { "identifier" } else { "limit_by" };
     let path = put_count_by(model, plugin, &mut item, by);
@@ -58,7 +58,7 @@ pub(crate) fn rule(
         put_advanced_settings(plugin, &mut item, notes)
     } else {
         put_windows(plugin, &mut item, notes);
-        config.ignore(&[
+        config.ignore_fields(&[
             "sync_rate",
             "redis",
             "redis_host",
@@ -72,23 +72,23 @@ pub(crate) fn rule(
             "redis_server_name",
         ]);
         // Before Kong 3.0, the default policy was `cluster`.
-        let is_legacy = model.has_implicit_regex;
+        let is_legacy = model.has_unprefixed_regex_paths;
         let default = if is_legacy { "cluster" } else { "local" };
         let policy = config.text("policy").unwrap_or(default);
         if !["local", "cluster", "redis"].contains(&policy) {
             let problem = format!("unknown policy `{}`", sanitize_for_message(policy));
-            config.error("policy", problem, "use `local`, `cluster` or `redis`");
+            config.report_error("policy", problem, "use `local`, `cluster` or `redis`");
         }
         sync_mode(policy)
     };
-    put_denial(plugin, &mut item);
+    put_denial_response(plugin, &mut item);
     let namespace = config.text("namespace").map(str::to_owned);
-    config.reject_unknown();
+    config.reject_unknown_fields();
     Rule {
         item,
         mode,
         name,
-        shared_path: path,
+        limit_by_path: path,
         namespace,
     }
 }
@@ -98,7 +98,7 @@ fn sync_mode(policy: &str) -> &'static str {
     if policy == "local" { "local" } else { "gossip" }
 }
 
-fn name(model: &Model<'_>, plugin: &Plugin<'_>) -> String {
+fn rule_name(model: &Model<'_>, plugin: &Plugin<'_>) -> String {
     let scope = plugin.scope;
     let parts = [
         scope.route.map(|at| model.routes[at].entity.name),
@@ -120,19 +120,19 @@ fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     let mut windows = Vec::new();
     let mut shorter: Option<(u64, &str)> = None;
     for period in PERIODS {
-        let Some(text) = config.text(period).map(trim_decimal) else {
+        let Some(text) = config.text(period).map(strip_zero_fraction) else {
             continue;
         };
         let Some(limit) = text.parse().ok().filter(|limit| *limit > 0) else {
             let problem = format!("invalid limit `{}`", sanitize_for_message(text));
-            config.error(period, problem, "use a positive integer");
+            config.report_error(period, problem, "use a positive integer");
             continue;
         };
         // Kong rejects this too.
         if let Some((shorter_limit, unit)) = shorter.filter(|(shorter_limit, _)| *shorter_limit > limit) {
             let problem =
                 format!("the limit of {limit} makes the limit of {shorter_limit} per {unit} unreachable");
-            config.error(period, problem, "use higher limits for longer periods");
+            config.report_error(period, problem, "use higher limits for longer periods");
         }
         shorter = Some((limit, period));
         windows.push(format!("{limit}/{period}"));
@@ -145,11 +145,11 @@ fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
 }
 
 /// Strips a trailing `.0`, because Kong may write integers as `5.0`.
-fn trim_decimal(number: &str) -> &str {
+fn strip_zero_fraction(number: &str) -> &str {
     number.strip_suffix(".0").unwrap_or(number)
 }
 
-/// Sets the rule's `by` key. Returns the path that needs a separate rule, for [`Rule::shared_path`].
+/// Sets the rule's `by` key. Returns the path that needs a separate rule, for [`Rule::limit_by_path`].
 fn put_count_by(
     model: &Model<'_>,
     plugin: &Plugin<'_>,
@@ -170,7 +170,7 @@ fn put_count_by(
         "header" => {
             if !config.is_set("header_name") {
                 let remedy = "set the name of the header to count by";
-                config.error("header_name", "missing", remedy);
+                config.report_error("header_name", "missing", remedy);
             }
             format!("header:{}", header.unwrap_or_default())
         }
@@ -195,7 +195,7 @@ fn put_advanced_settings(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnosti
         let problem = "`limit` and `window_size` must be non-empty lists of equal length";
         notes.error(&config.location, problem, "set one window size per limit");
     }
-    let period = |size: &str| match trim_decimal(size) {
+    let period = |size: &str| match strip_zero_fraction(size) {
         "1" => "second".to_owned(),
         "60" => "minute".to_owned(),
         "3600" => "hour".to_owned(),
@@ -203,9 +203,9 @@ fn put_advanced_settings(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnosti
         other => format!("{other}s"),
     };
     let pairs = limits.iter().zip(&sizes);
-    let windows = pairs.map(|(limit, size)| format!("{}/{}", trim_decimal(limit), period(size)));
+    let windows = pairs.map(|(limit, size)| format!("{}/{}", strip_zero_fraction(limit), period(size)));
     item.put("windows", Item::texts(&config.location.origin, windows));
-    let has_no_penalty = config.flag("disable_penalty", false);
+    let has_no_penalty = config.read_flag("disable_penalty", false);
     if config.text("window_type").unwrap_or("sliding") == "sliding" {
         item.set("algorithm", "sliding");
         if !has_no_penalty {
@@ -215,8 +215,8 @@ fn put_advanced_settings(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnosti
         }
     }
     put_throttling(plugin, item, notes);
-    config.ignore(&["sync_rate", "redis", "dictionary_name", "lock_dictionary_name"]);
-    config.ignore(&["retry_after_jitter_max", "enforce_consumer_groups"]);
+    config.ignore_fields(&["sync_rate", "redis", "dictionary_name", "lock_dictionary_name"]);
+    config.ignore_fields(&["retry_after_jitter_max", "enforce_consumer_groups"]);
     let sync_rate = config.parse::<f64>("sync_rate", "number");
     let is_local = sync_rate.is_some_and(|rate| rate < 0.0);
     let strategy = config.text("strategy").unwrap_or("local");
@@ -225,19 +225,19 @@ fn put_advanced_settings(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnosti
 
 /// Converts `throttling` (Kong 3.12) to a queue. Kong retries a request `retry_times` times, `interval` seconds apart.
 fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
-    let throttling = plugin.config.record("throttling");
+    let throttling = plugin.config.read_record("throttling");
     let number = |key, default: f64| match throttling.parse::<f64>(key, "number") {
         Some(number) if !(1.0..=1e6).contains(&number) => {
             let problem = format!("invalid number `{number}`");
-            throttling.error(key, problem, "use 1 to 1000000");
+            throttling.report_error(key, problem, "use 1 to 1000000");
             default
         }
         number => number.unwrap_or(default),
     };
     let seconds = number("interval", 5.0) * number("retry_times", 3.0).floor();
     let requests = number("queue_limit", 5.0).floor();
-    let is_enabled = throttling.flag("enabled", false);
-    throttling.reject_unknown();
+    let is_enabled = throttling.read_flag("enabled", false);
+    throttling.reject_unknown_fields();
     if !is_enabled {
         return;
     }
@@ -258,7 +258,7 @@ fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
 }
 
 /// Adds the response for denied requests, and whether clients get rate limit headers.
-fn put_denial(plugin: &Plugin<'_>, item: &mut Item) {
+fn put_denial_response(plugin: &Plugin<'_>, item: &mut Item) {
     let config = &plugin.config;
     let mut denied = Item::section(&config.location.origin);
     match config.parse::<u16>("error_code", "status") {
@@ -269,13 +269,13 @@ fn put_denial(plugin: &Plugin<'_>, item: &mut Item) {
             config.warn("error_code", problem, "denied requests get 429");
         }
     }
-    denied.set_some("message", config.text("error_message"));
+    denied.set_if_some("message", config.text("error_message"));
     item.put_nonempty("denied", denied);
-    if config.flag("hide_client_headers", false) {
+    if config.read_flag("hide_client_headers", false) {
         item.set("headers", "none");
     }
     // Weir has no external store that could fail.
-    config.ignore(&["fault_tolerant"]);
+    config.ignore_fields(&["fault_tolerant"]);
 }
 
 impl Rule {
@@ -287,19 +287,19 @@ impl Rule {
             item.to_yaml()
         };
         self.mode == other.mode
-            && self.shared_path == other.shared_path
+            && self.limit_by_path == other.limit_by_path
             && normalized(self) == normalized(other)
     }
 
     /// Whether the plugin needs two rules, of which only one counts a given request.
-    pub(crate) fn needs_split(&self) -> bool {
-        self.shared_path.is_some()
+    pub(crate) fn needs_separate_path_rule(&self) -> bool {
+        self.limit_by_path.is_some()
     }
 
     /// Returns the rule for the shared path, if there is one, followed by the rule for all other requests.
-    pub(crate) fn into_rules(self, names: &mut UniqueNames) -> Vec<Self> {
-        let path_rule = self.shared_path.as_ref().map(|path| {
-            let name = names.unique(&format!("{}-path", self.name));
+    pub(crate) fn split_by_path(self, names: &mut UniqueNames) -> Vec<Self> {
+        let path_rule = self.limit_by_path.as_ref().map(|path| {
+            let name = names.allocate(&format!("{}-path", self.name));
             let mut item = self.item.clone();
             item.set("name", &name);
             item.set("for", format!("path:{path}"));
@@ -307,7 +307,7 @@ impl Rule {
             Self {
                 item,
                 name,
-                shared_path: None,
+                limit_by_path: None,
                 namespace: None,
                 ..self
             }

@@ -9,11 +9,14 @@ use crate::model::Plugin;
 const JSON_CONTENT_TYPE: &str = "application/json; charset=utf-8";
 
 /// Converts the `redirect` plugin. Returns `None` if its location is missing or not a URL.
-pub(crate) fn redirect(plugin: &Plugin<'_>) -> Option<Item> {
+pub(crate) fn convert_redirect(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let status = config.text("status_code").unwrap_or("301");
-    let (location, keeps_path) = (config.text("location")?, config.flag("keep_incoming_path", false));
-    config.reject_unknown();
+    let (location, keeps_path) = (
+        config.text("location")?,
+        config.read_flag("keep_incoming_path", false),
+    );
+    config.reject_unknown_fields();
     let item = redirect_to(location, status, keeps_path, &config.location.origin)?;
     if !keeps_path && location.contains(['?', '#']) {
         let problem = "a query or fragment in the redirect location is not supported";
@@ -59,11 +62,11 @@ pub(crate) fn termination_response(plugin: &Plugin<'_>) -> Option<Item> {
             return None;
         }
     }
-    if config.flag("echo", false) {
+    if config.read_flag("echo", false) {
         let problem = "echoing the request is not supported";
         config.warn("echo", problem, "clients get the status without the echo");
     }
-    config.reject_unknown();
+    config.reject_unknown_fields();
     let mut item = Item::section(&config.location.origin);
     item.set("status", status);
     let message = message.or(match status {

@@ -1,4 +1,4 @@
-//! Translates the plugins that become one key of a route or of `all_routes`.
+//! Translates the plugins that become one key of a route or of `convert_global_plugins`.
 
 use std::collections::HashSet;
 
@@ -7,27 +7,31 @@ use weir_config::{AgentPattern, Origin, header_change_error, sanitize_for_messag
 
 use super::transformers;
 use crate::model::Plugin;
-use crate::section::OptionalKeys as _;
+use crate::section::PutIfPresent as _;
 
 /// Kong's default header for the correlation ID.
 const CORRELATION_HEADER: &str = "Kong-Request-ID";
 
 /// The plugins that become one route key: the plugin's name, the key and the conversion function.
 pub(crate) const ROUTE_PLUGINS: [(&str, &str, ConvertFn); 6] = [
-    ("bot-detection", "user_agents", user_agents),
-    ("correlation-id", "correlation_id", correlation_id),
-    ("cors", "cors", cors),
-    ("ip-restriction", "ip_restriction", ip_restriction),
-    ("request-size-limiting", "body_bytes_max", body_bytes_max),
+    ("bot-detection", "user_agents", convert_bot_detection),
+    ("correlation-id", "correlation_id", convert_correlation_id),
+    ("cors", "cors", convert_cors),
+    ("ip-restriction", "ip_restriction", convert_ip_restriction),
+    (
+        "request-size-limiting",
+        "body_bytes_max",
+        convert_request_size_limit,
+    ),
     ("response-transformer", "response_headers", transformers::response),
 ];
 
 pub(crate) type ConvertFn = fn(&Plugin<'_>) -> Option<Item>;
 
-fn user_agents(plugin: &Plugin<'_>) -> Option<Item> {
+fn convert_bot_detection(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let mut item = Item::section(&config.location.origin);
-    for (key, patterns) in plugin.access_lists() {
+    for (key, patterns) in plugin.allow_and_deny_lists() {
         let (known, unknown): (Vec<_>, Vec<_>) = patterns
             .into_iter()
             .partition(|pattern| AgentPattern::try_new(pattern).is_ok());
@@ -39,11 +43,11 @@ fn user_agents(plugin: &Plugin<'_>) -> Option<Item> {
         item.put_texts(key, known);
     }
     item.set("deny_robots", true);
-    config.reject_unknown();
+    config.reject_unknown_fields();
     Some(item)
 }
 
-fn correlation_id(plugin: &Plugin<'_>) -> Option<Item> {
+fn convert_correlation_id(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let header = config.text("header_name").unwrap_or(CORRELATION_HEADER);
     if let Some(problem) = header_change_error(header, "") {
@@ -63,12 +67,12 @@ fn correlation_id(plugin: &Plugin<'_>) -> Option<Item> {
         }
     };
     item.set("generator", generator);
-    item.set_flag("echo", config.flag("echo_downstream", false));
-    config.reject_unknown();
+    item.set_if_true("echo", config.read_flag("echo_downstream", false));
+    config.reject_unknown_fields();
     Some(item)
 }
 
-fn cors(plugin: &Plugin<'_>) -> Option<Item> {
+fn convert_cors(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let origin = &config.location.origin;
     let mut item = Item::section(origin);
@@ -77,7 +81,7 @@ fn cors(plugin: &Plugin<'_>) -> Option<Item> {
     if is_any {
         item.set("origins", "*");
     } else {
-        let origins = origins.into_iter().map(|text| origin_item(text, origin));
+        let origins = origins.into_iter().map(|text| convert_cors_origin(text, origin));
         item.put("origins", Item::list(origin, origins));
     }
     // Kong joins each list with commas, so one text may hold several names.
@@ -98,7 +102,7 @@ fn cors(plugin: &Plugin<'_>) -> Option<Item> {
     item.put_texts("methods", methods);
     item.put_texts("headers", headers);
     item.put_texts("exposed_headers", names("exposed_headers"));
-    if config.flag("credentials", false) {
+    if config.read_flag("credentials", false) {
         if is_any {
             let problem = "CORS credentials cannot be allowed for all origins";
             let instead = "all origins are allowed without credentials, list origins in `cors.origins` to allow \
@@ -112,16 +116,16 @@ fn cors(plugin: &Plugin<'_>) -> Option<Item> {
         item.set("max_age", format!("{}s", age.round()));
     }
     for key in ["preflight_continue", "private_network"] {
-        item.set_flag(key, config.flag(key, false));
+        item.set_if_true(key, config.read_flag(key, false));
     }
-    config.ignore(&["allow_origin_absent"]);
-    config.reject_unknown();
+    config.ignore_fields(&["allow_origin_absent"]);
+    config.reject_unknown_fields();
     Some(item)
 }
 
 /// Converts a CORS origin. Kong treats anything but a plain host or URL as a regular expression, and matches a value without a
 /// colon against the host only.
-fn origin_item(text: &str, origin: &Origin) -> Item {
+fn convert_cors_origin(text: &str, origin: &Origin) -> Item {
     let mut bytes = text.bytes();
     let is_plain = bytes.all(|b| b.is_ascii_alphanumeric() || b".:/-".contains(&b));
     let escaped = regex::escape(text);
@@ -142,16 +146,16 @@ fn origin_item(text: &str, origin: &Origin) -> Item {
     item
 }
 
-fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
+fn convert_ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let mut item = Item::section(&config.location.origin);
-    for (key, texts) in plugin.access_lists() {
+    for (key, texts) in plugin.allow_and_deny_lists() {
         item.put_texts(key, texts);
     }
     for key in ["status", "message"] {
-        item.set_some(key, config.text(key));
+        item.set_if_some(key, config.text(key));
     }
-    config.reject_unknown();
+    config.reject_unknown_fields();
     if item.get("allow").is_none() && item.get("deny").is_none() {
         let remedy = "set `allow` or `deny`, or remove the plugin";
         let problem = "the `ip-restriction` plugin has no addresses";
@@ -160,7 +164,7 @@ fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
     Some(item)
 }
 
-fn body_bytes_max(plugin: &Plugin<'_>) -> Option<Item> {
+fn convert_request_size_limit(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let size: u64 = config.parse("allowed_payload_size", "integer").unwrap_or(128);
     let unit = match config.text("size_unit").unwrap_or("megabytes") {
@@ -174,11 +178,11 @@ fn body_bytes_max(plugin: &Plugin<'_>) -> Option<Item> {
             1 << 20
         }
     };
-    if config.flag("require_content_length", false) {
+    if config.read_flag("require_content_length", false) {
         let instead = "bodies of unknown length are accepted up to the size limit";
         let problem = "requiring `Content-Length` is not supported";
         config.warn("require_content_length", problem, instead);
     }
-    config.reject_unknown();
+    config.reject_unknown_fields();
     Some(Item::text(&config.location.origin, size.saturating_mul(unit)))
 }

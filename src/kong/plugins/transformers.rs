@@ -3,16 +3,16 @@
 //! Kong applies five kinds of changes in order, and several can affect one name. Each name gets the single change with the same
 //! result.
 
-use weir_config::document::{Item, Secret};
+use weir_config::document::{InterpolatedString, Item};
 use weir_config::{Template, header_change_error, sanitize_for_message};
 
-use crate::input::{Diagnostics, Encoding, Record};
+use crate::input::{Diagnostics, LiteralEncoding, Record};
 use crate::model::Plugin;
 use crate::routes::has_template;
-use crate::section::OptionalKeys as _;
+use crate::section::PutIfPresent as _;
 
 /// Kong's transformations in the order in which it applies them, each with Weir's name for it.
-const OPERATIONS: [(&str, &str); 5] = [
+const KONG_TO_WEIR_OPERATIONS: [(&str, &str); 5] = [
     ("remove", "remove"),
     ("rename", "rename"),
     ("replace", "replace"),
@@ -28,7 +28,7 @@ enum Direction {
 }
 
 /// One transformation of a header or query parameter.
-struct Change<'a> {
+struct FieldChange<'a> {
     kind: &'static str,
     name: &'a str,
     value: &'a str,
@@ -42,27 +42,27 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static
         let problem = format!("changing the method to {shown_method} is not supported");
         config.warn("http_method", problem, "the method is unchanged");
     }
-    let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
+    let parts = KONG_TO_WEIR_OPERATIONS.map(|(kind, name)| (config.read_record(kind), name));
     let uri = parts.iter().find_map(|(part, _)| part.text("uri"));
-    let headers = changes(&parts, "headers", Direction::Request, notes);
-    let is_host = |change: &Change<'_>| change.name.eq_ignore_ascii_case("host");
+    let headers = read_changes(&parts, "headers", Direction::Request, notes);
+    let is_host = |change: &FieldChange<'_>| change.name.eq_ignore_ascii_case("host");
     let (host, headers): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_host);
     let mut rewrite = Item::section(&config.location.origin);
     if let Some(host) = host.iter().find(|change| change.kind == "replace") {
         if has_template(host.value) {
-            report_template(config, host.name, notes);
+            report_unsupported_template(config, host.name, notes);
         } else {
             rewrite.set("host", host.value);
         }
     }
     // `path_template` converts a templated URI.
-    rewrite.set_some("path", uri.filter(|uri| !has_template(uri)));
+    rewrite.set_if_some("path", uri.filter(|uri| !has_template(uri)));
     let headers = supported_changes(config, headers);
-    let headers = section(config, &headers, is_same_header, Direction::Request, notes);
-    let query = changes(&parts, "querystring", Direction::Request, notes);
+    let headers = build_changes_section(config, &headers, is_same_header, Direction::Request, notes);
+    let query = read_changes(&parts, "querystring", Direction::Request, notes);
     // Query parameter names are case-sensitive.
-    let query = section(config, &query, str::eq, Direction::Request, notes);
-    finish(config, &parts, notes);
+    let query = build_changes_section(config, &query, str::eq, Direction::Request, notes);
+    report_unsupported_fields(config, &parts, notes);
     let mut keys = vec![
         ("rewrite", rewrite),
         ("request_headers", headers),
@@ -73,7 +73,7 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static
 }
 
 /// Extends the header `changes` to remove the headers `fields`, except those that `changes` already modifies.
-pub(crate) fn remove_headers(mut changes: Item, fields: &[&str]) -> Item {
+pub(crate) fn add_header_removals(mut changes: Item, fields: &[&str]) -> Item {
     let kinds = ["rename", "replace", "default", "set", "add"];
     let is_changed = |field: &str| {
         let mut kinds = kinds.iter().filter_map(|kind| changes.get(kind));
@@ -82,18 +82,18 @@ pub(crate) fn remove_headers(mut changes: Item, fields: &[&str]) -> Item {
     let is_removable = |field: &str| !is_changed(field) && header_change_error(field, "").is_none();
     let fields = fields.iter().filter(|field| is_removable(field));
     let removed: Vec<_> = fields.map(|field| field.to_ascii_lowercase()).collect();
-    changes.extend("remove", removed);
+    changes.append_missing_names("remove", removed);
     changes
 }
 
 /// Converts `response-transformer`. As in Kong, the changes also apply to the gateway's own error responses.
 pub(crate) fn response(plugin: &Plugin<'_>) -> Option<Item> {
     let (config, notes) = (&plugin.config, plugin.config.diagnostics);
-    let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
-    let changes = changes(&parts, "headers", Direction::Response, notes);
+    let parts = KONG_TO_WEIR_OPERATIONS.map(|(kind, name)| (config.read_record(kind), name));
+    let changes = read_changes(&parts, "headers", Direction::Response, notes);
     let changes = supported_changes(config, changes);
-    let mut item = section(config, &changes, is_same_header, Direction::Response, notes);
-    finish(config, &parts, notes);
+    let mut item = build_changes_section(config, &changes, is_same_header, Direction::Response, notes);
+    report_unsupported_fields(config, &parts, notes);
     if item.is_empty() {
         return None;
     }
@@ -101,7 +101,7 @@ pub(crate) fn response(plugin: &Plugin<'_>) -> Option<Item> {
     Some(item)
 }
 
-fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Diagnostics) {
+fn report_unsupported_fields(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Diagnostics) {
     let problem = "body transformations are not supported";
     let instead = "bodies are forwarded unchanged";
     for (part, _) in parts {
@@ -110,19 +110,19 @@ fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Diagnostics
                 part.warn(key, problem, instead);
             }
         }
-        part.ignore(&["if_status", "json_types"]);
-        part.reject_unknown();
+        part.ignore_fields(&["if_status", "json_types"]);
+        part.reject_unknown_fields();
     }
     // Only the `-advanced` plugins have these sections.
     for (section, keys) in [("allow", ["body", "json"]), ("transform", ["functions", "json"])] {
-        let section = config.record(section);
+        let section = config.read_record(section);
         if keys.iter().any(|key| section.is_set(key)) {
             notes.warn(&section.location, problem, instead);
         }
-        section.reject_unknown();
+        section.reject_unknown_fields();
     }
-    config.ignore(&["dots_in_keys"]);
-    config.reject_unknown();
+    config.ignore_fields(&["dots_in_keys"]);
+    config.reject_unknown_fields();
 }
 
 /// Whether `value` is a template that Weir can evaluate completely.
@@ -131,12 +131,12 @@ fn is_supported_template(value: &str) -> bool {
 }
 
 /// Reads the changes under `key` from all `parts`. Each is written as `Name:value`.
-fn changes<'a>(
+fn read_changes<'a>(
     parts: &[(Record<'a>, &'static str)],
     key: &'static str,
     direction: Direction,
     notes: &Diagnostics,
-) -> Vec<Change<'a>> {
+) -> Vec<FieldChange<'a>> {
     let mut changes = Vec::new();
     for (part, kind) in parts {
         if part.is_set("if_status") && part.is_set(key) {
@@ -144,7 +144,7 @@ fn changes<'a>(
             part.warn("if_status", problem, "these transformations are skipped");
             continue;
         }
-        for text in part.resolved_texts(key, "this transformation is skipped") {
+        for text in part.read_texts_skipping_unresolved(key, "this transformation is skipped") {
             let (name, value) = text.split_once(':').unwrap_or((text, ""));
             let value = value.trim();
             let is_host = key == "headers" && name.eq_ignore_ascii_case("host");
@@ -155,11 +155,11 @@ fn changes<'a>(
                 && has_template(value)
                 && (*kind == "rename" || !is_supported_template(value))
             {
-                report_template(part, name, notes);
+                report_unsupported_template(part, name, notes);
             } else if value.is_empty() && *kind != "remove" {
                 // Kong also skips an empty value.
             } else {
-                changes.push(Change { kind, name, value });
+                changes.push(FieldChange { kind, name, value });
             }
         }
     }
@@ -167,9 +167,9 @@ fn changes<'a>(
 }
 
 /// Returns the header `changes` that Weir supports, and reports the others.
-fn supported_changes<'a>(config: &Record<'_>, changes: Vec<Change<'a>>) -> Vec<Change<'a>> {
+fn supported_changes<'a>(config: &Record<'_>, changes: Vec<FieldChange<'a>>) -> Vec<FieldChange<'a>> {
     let notes = config.diagnostics;
-    let is_valid = |change: &Change<'_>| {
+    let is_valid = |change: &FieldChange<'_>| {
         let problem = match change.kind {
             "rename" => {
                 header_change_error(change.name, "").or_else(|| header_change_error(change.value, ""))
@@ -184,7 +184,7 @@ fn supported_changes<'a>(config: &Record<'_>, changes: Vec<Change<'a>>) -> Vec<C
     changes.into_iter().filter(is_valid).collect()
 }
 
-fn report_template(record: &Record<'_>, name: &str, notes: &Diagnostics) {
+fn report_unsupported_template(record: &Record<'_>, name: &str, notes: &Diagnostics) {
     let shown_name = sanitize_for_message(name);
     let problem = format!("unsupported template in the value of `{shown_name}`");
     notes.warn(&record.location, problem, "this transformation is skipped");
@@ -196,9 +196,9 @@ fn is_same_header(one: &str, other: &str) -> bool {
 }
 
 /// Builds the section with the combined `changes` of each name. `is_same` compares two names.
-fn section(
+fn build_changes_section(
     config: &Record<'_>,
-    changes: &[Change<'_>],
+    changes: &[FieldChange<'_>],
     is_same: impl Fn(&str, &str) -> bool,
     direction: Direction,
     notes: &Diagnostics,
@@ -208,7 +208,7 @@ fn section(
         ["rename", "replace", "default", "set", "add"].map(|kind| (kind, Item::section(origin)));
     let mut removed = Vec::new();
     for (index, change) in changes.iter().enumerate() {
-        let is_same = |other: &&Change<'_>| is_same(other.name, change.name);
+        let is_same = |other: &&FieldChange<'_>| is_same(other.name, change.name);
         if changes[..index].iter().any(|other| is_same(&other)) {
             continue;
         }
@@ -222,11 +222,11 @@ fn section(
         for (kind, values) in net.changes {
             let item = |value: &&str| {
                 let secret = match direction == Direction::Response || kind == "rename" {
-                    true => Secret::literal(*value),
-                    false if has_template(value) => notes.substitutions.secret(value, Encoding::Plain),
-                    false => notes.substitutions.secret(value, Encoding::Template),
+                    true => InterpolatedString::literal(*value),
+                    false if has_template(value) => notes.substitutions.secret(value, LiteralEncoding::Plain),
+                    false => notes.substitutions.secret(value, LiteralEncoding::Template),
                 };
-                Item::secret(origin, secret)
+                Item::interpolated(origin, secret)
             };
             match sections.iter_mut().find(|(known, _)| *known == kind) {
                 None => removed.push(change.name),
@@ -252,7 +252,7 @@ struct NetChanges<'a> {
     is_lossy: bool,
 }
 
-fn combine_changes<'a>(same_name: &[&Change<'a>]) -> NetChanges<'a> {
+fn combine_changes<'a>(same_name: &[&FieldChange<'a>]) -> NetChanges<'a> {
     let values = |kind: &str| -> Vec<&'a str> {
         let of_kind = same_name.iter().filter(|change| change.kind == kind);
         of_kind.map(|change| change.value).collect()

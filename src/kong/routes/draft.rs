@@ -4,16 +4,16 @@ use weir_config::Location;
 use weir_config::document::Item;
 
 use super::matching::MatchReader;
-use super::path_regex::prefix_regex;
+use super::path_regex::allow_any_suffix;
 use super::path_template::has_path_template;
-use super::priority::{Host, Matcher, Path, priorities};
+use super::priority::{Host, Matcher, Path, assign_priorities};
 use crate::input::Diagnostics;
 use crate::model::Model;
 use crate::names::UniqueNames;
-use crate::section::OptionalKeys as _;
+use crate::section::PutIfPresent as _;
 
 /// The maximum number of matches in all routes. Ordering them takes quadratic time.
-const MATCHES_MAX: usize = 5_000;
+const TOTAL_MATCHES_MAX: usize = 5_000;
 
 /// One of the Weir routes generated from a Kong route. Plain paths, regex paths, the HTTPS redirect and rejected requests each
 /// get their own.
@@ -24,7 +24,7 @@ pub(crate) struct RouteDraft {
     pub(crate) handling: RequestHandling,
     location: Location,
     matches: Vec<Matcher>,
-    priorities: Vec<u16>,
+    match_priorities: Vec<u16>,
 }
 
 /// How a route handles a request and its path.
@@ -35,7 +35,7 @@ pub(crate) enum RequestHandling {
     /// Removes the matched prefix from the path.
     StripPrefix,
     /// Removes the part of the path that one of these patterns matches.
-    StripRegex(Vec<String>),
+    StripRegexMatch(Vec<String>),
     /// Sends the client to HTTPS, with this status.
     RedirectToHttps(u16),
     /// Rejects the request. Kong's route matches some of these requests, and protects them with a plugin.
@@ -43,24 +43,24 @@ pub(crate) enum RequestHandling {
 }
 
 /// Returns the Weir routes for `model` in file order, with priorities that reproduce Kong's precedence.
-pub(crate) fn drafts(model: &Model<'_>, notes: &Diagnostics) -> Vec<RouteDraft> {
+pub(crate) fn build_route_drafts(model: &Model<'_>, notes: &Diagnostics) -> Vec<RouteDraft> {
     let names = &mut UniqueNames::default();
     let mut drafts = Vec::new();
     for route in 0..model.routes.len() {
         drafts.extend(split_route(model, route, names, notes));
     }
     let matches: Vec<Matcher> = drafts.iter().flat_map(|draft| draft.matches.clone()).collect();
-    if matches.len() > MATCHES_MAX {
+    if matches.len() > TOTAL_MATCHES_MAX {
         if let Some(first) = drafts.first() {
             let problem = format!("too many route paths ({})", matches.len());
-            let remedy = format!("split the file, the maximum is {MATCHES_MAX}");
+            let remedy = format!("split the file, the maximum is {TOTAL_MATCHES_MAX}");
             notes.error(&first.location, problem, remedy);
         }
         return drafts;
     }
-    let mut found = priorities(&matches).into_iter();
+    let mut found = assign_priorities(&matches).into_iter();
     for draft in &mut drafts {
-        draft.priorities = found.by_ref().take(draft.matches.len()).collect();
+        draft.match_priorities = found.by_ref().take(draft.matches.len()).collect();
     }
     drafts
 }
@@ -75,21 +75,21 @@ fn split_route(
     let record = &entity.record;
     let at = record.location.clone();
     let reader = MatchReader {
-        has_implicit_regex: model.has_implicit_regex,
-        is_protected: model.access_plugin(route).is_some(),
-        notes,
+        has_unprefixed_regex_paths: model.has_unprefixed_regex_paths,
+        has_access_control: model.access_control_plugin(route).is_some(),
+        diagnostics: notes,
     };
-    let Some(conditions) = reader.conditions(record) else {
+    let Some(conditions) = reader.read_conditions(record) else {
         return Vec::new();
     };
     let service = model.routes[route].service.map(|at| model.services[at].name);
     let fallback = format!("{}-route", service.unwrap_or("any"));
-    let has_name = record.has("name");
-    let name = names.unique(if has_name { entity.name } else { &fallback });
-    let strips = record.flag("strip_path", true);
+    let has_name = record.has_field("name");
+    let name = names.allocate(if has_name { entity.name } else { &fallback });
+    let strips = record.read_flag("strip_path", true);
     let protocols = record.texts("protocols");
     let status = record.parse("https_redirect_status_code", "status");
-    let (open, closed) = conditions.matches();
+    let (open, closed) = conditions.served_and_rejected_matchers();
     let is_prefix = |matcher: &Matcher| matches!(matcher.path, Path::Prefix(_));
     let (prefixes, mut patterns): (Vec<_>, Vec<_>) = open.into_iter().partition(is_prefix);
     let mut drafts = Vec::new();
@@ -100,11 +100,11 @@ fn split_route(
             handling,
             location: at.clone(),
             matches,
-            priorities: Vec::new(),
+            match_priorities: Vec::new(),
         });
     };
     if !closed.is_empty() {
-        let closed_name = names.unique(&format!("{name}-closed"));
+        let closed_name = names.allocate(&format!("{name}-closed"));
         add(closed_name, RequestHandling::Reject, closed);
     }
     if prefixes.is_empty() && patterns.is_empty() {
@@ -116,7 +116,7 @@ fn split_route(
             ..matcher.clone()
         };
         let matches = prefixes.iter().chain(&patterns).map(plain).collect();
-        let http_name = names.unique(&format!("{name}-http"));
+        let http_name = names.allocate(&format!("{name}-http"));
         let redirect = RequestHandling::RedirectToHttps(status.unwrap_or(426));
         add(http_name, redirect, matches);
     }
@@ -125,7 +125,7 @@ fn split_route(
         // A path template can use the capture groups of only one pattern.
         let mut free = prefixes.is_empty().then(|| name.clone());
         for pattern in std::mem::take(&mut patterns) {
-            let name = free.take().unwrap_or_else(|| names.unique(&name));
+            let name = free.take().unwrap_or_else(|| names.allocate(&name));
             add(name, RequestHandling::KeepPath, vec![pattern]);
         }
         if prefixes.is_empty() {
@@ -141,11 +141,15 @@ fn split_route(
     match (strips, prefixes.is_empty(), patterns.is_empty()) {
         (false, _, _) => add(name, RequestHandling::KeepPath, [prefixes, patterns].concat()),
         (true, _, true) => add(name, prefix_handling, prefixes),
-        (true, true, false) => add(name, RequestHandling::StripRegex(regexes(&patterns)), patterns),
+        (true, true, false) => add(
+            name,
+            RequestHandling::StripRegexMatch(regexes(&patterns)),
+            patterns,
+        ),
         (true, false, false) => {
-            let regex_name = names.unique(&format!("{name}-regex"));
+            let regex_name = names.allocate(&format!("{name}-regex"));
             add(name, prefix_handling, prefixes);
-            let regex_handling = RequestHandling::StripRegex(regexes(&patterns));
+            let regex_handling = RequestHandling::StripRegexMatch(regexes(&patterns));
             add(regex_name, regex_handling, patterns);
         }
     }
@@ -179,14 +183,14 @@ impl RouteDraft {
         };
         item.put_texts("hosts", hosts.iter().map(text));
         if let [matcher] = self.matches.as_slice() {
-            let priority = self.priorities.first().copied().unwrap_or(0);
-            self.put_conditions(&mut item, matcher, priority);
+            let priority = self.match_priorities.first().copied().unwrap_or(0);
+            self.put_match_conditions(&mut item, matcher, priority);
             return item;
         }
-        let with_priority = self.matches.iter().zip(&self.priorities);
+        let with_priority = self.matches.iter().zip(&self.match_priorities);
         let items = with_priority.map(|(matcher, priority)| {
             let mut one = Item::section(origin);
-            self.put_conditions(&mut one, matcher, *priority);
+            self.put_match_conditions(&mut one, matcher, *priority);
             if one.is_empty() {
                 one.set("path_prefix", "/");
             }
@@ -196,18 +200,18 @@ impl RouteDraft {
         item
     }
 
-    fn put_conditions(&self, item: &mut Item, matcher: &Matcher, priority: u16) {
+    fn put_match_conditions(&self, item: &mut Item, matcher: &Matcher, priority: u16) {
         let origin = &self.location.origin;
         match &matcher.path {
             Path::Prefix(start) if start == "/" => {}
             Path::Prefix(start) => item.set("path_starts_with", start),
-            Path::Regex(pattern) => item.set("path_regex", prefix_regex(pattern)),
+            Path::Regex(pattern) => item.set("path_regex", allow_any_suffix(pattern)),
         }
         item.put_texts("methods", &matcher.methods);
         let mut headers = Item::section(origin);
         for (name, pattern) in &matcher.headers {
             let mut condition = Item::section(origin);
-            condition.put("regex", Item::secret(origin, pattern.clone()));
+            condition.put("regex", Item::interpolated(origin, pattern.clone()));
             headers.put(name, condition);
         }
         item.put_nonempty("headers", headers);

@@ -10,11 +10,11 @@ pub(crate) struct Comparison {
 }
 
 /// Parses `text` into a conjunction of lists of alternatives. Returns `None` for any other form of expression.
-pub(crate) fn parse(text: &str) -> Option<Vec<Vec<Comparison>>> {
+pub(crate) fn parse_conjunction(text: &str) -> Option<Vec<Vec<Comparison>>> {
     let mut parser = Parser { rest: text };
     let mut all = Vec::new();
     loop {
-        all.push(parser.alternatives()?);
+        all.push(parser.parse_alternatives()?);
         if parser.rest.trim_start().is_empty() {
             return Some(all);
         }
@@ -32,24 +32,24 @@ impl<'t> Parser<'t> {
         Some(())
     }
 
-    fn alternatives(&mut self) -> Option<Vec<Comparison>> {
+    fn parse_alternatives(&mut self) -> Option<Vec<Comparison>> {
         if self.consume("(").is_none() {
-            return Some(vec![self.comparison()?]);
+            return Some(vec![self.parse_comparison()?]);
         }
-        let mut any = vec![self.comparison()?];
+        let mut any = vec![self.parse_comparison()?];
         while self.consume("||").is_some() {
-            any.push(self.comparison()?);
+            any.push(self.parse_comparison()?);
         }
         self.consume(")")?;
         let is_one_kind = any.iter().all(|one| one.field == any[0].field);
         is_one_kind.then_some(any)
     }
 
-    fn comparison(&mut self) -> Option<Comparison> {
+    fn parse_comparison(&mut self) -> Option<Comparison> {
         let is_name = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_';
         let field = self.take_while(is_name);
         let operator = self.take_while(|c| "=^~!".contains(c));
-        let value = self.string()?;
+        let value = self.parse_string()?;
         (!field.is_empty() && !operator.is_empty()).then_some(Comparison {
             field,
             operator,
@@ -65,7 +65,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Parses a raw string, `r#"text"#`, or a quoted string with backslash escapes.
-    fn string(&mut self) -> Option<String> {
+    fn parse_string(&mut self) -> Option<String> {
         let text = self.rest.trim_start();
         if let Some(raw) = text.strip_prefix("r#\"") {
             let (value, rest) = raw.split_once("\"#")?;
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn comparisons_are_read_and_what_is_more_is_not() {
         let said = |text: &str| {
-            let parts = parse(text)?.into_iter();
+            let parts = parse_conjunction(text)?.into_iter();
             let part = |any: Vec<Comparison>| {
                 let any = any
                     .iter()

@@ -7,13 +7,13 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use regex::Regex;
-use weir_config::document::Secret;
+use weir_config::document::InterpolatedString;
 use weir_config::{Location, Pattern, required_prefix, sanitize_for_message};
 
 use super::expression::{self, Comparison};
-use super::path_regex::for_encoded_paths;
+use super::path_regex::percent_encode_pattern;
 use super::priority::{Host, Matcher, Path};
-use crate::input::{Diagnostics, Encoding, Record};
+use crate::input::{Diagnostics, LiteralEncoding, Record};
 
 /// The rank bits that put routes with an expression before all others, ordered by their priority.
 const EXPRESSION_RANK_BITS: u64 = 0xff << 56;
@@ -22,17 +22,17 @@ const REGEX_RANK_BIT: u64 = 1 << 51;
 const EXACT_HOSTS_RANK_BIT: u64 = 1 << 60;
 
 /// The match conditions of a Kong route.
-pub(crate) struct Conditions {
+pub(crate) struct MatchConditions {
     hosts: Vec<Host>,
     paths: Vec<Path>,
     /// The literal prefixes of the regex paths that Weir cannot match. All requests under them are rejected.
-    rejected_paths: Vec<Path>,
+    fail_closed_prefixes: Vec<Path>,
     /// Whether some condition is unsupported, so that all requests that meet the others are rejected.
-    rejects_all: bool,
+    has_unsupported_condition: bool,
     methods: Vec<String>,
-    headers: Vec<(String, Secret)>,
+    headers: Vec<(String, InterpolatedString)>,
     /// Whether the route lists paths. Otherwise it matches all paths, and Kong ranks it below `/`.
-    has_paths: bool,
+    has_explicit_paths: bool,
     /// The number of kinds of conditions that the route has.
     condition_count: u64,
     regex_priority: u64,
@@ -52,7 +52,7 @@ impl MatchLists {
     /// Converts an expression to lists. Returns `None` if lists cannot express it.
     fn from_expression(text: &str) -> Option<Self> {
         let mut lists = Self::default();
-        for any in expression::parse(text)? {
+        for any in expression::parse_conjunction(text)? {
             let kind = &any.first()?.field;
             let list = match kind.as_str() {
                 "http.path" => &mut lists.paths,
@@ -87,15 +87,15 @@ impl MatchLists {
     }
 }
 
-impl Conditions {
+impl MatchConditions {
     /// Returns the matches to serve and the matches to reject: one per path, with Kong's rank.
-    pub(crate) fn matches(&self) -> (Vec<Matcher>, Vec<Matcher>) {
+    pub(crate) fn served_and_rejected_matchers(&self) -> (Vec<Matcher>, Vec<Matcher>) {
         let pattern = Path::Regex(String::new());
-        let open = self.paths.iter().map(|path| self.matcher(path, path));
+        let open = self.paths.iter().map(|path| self.build_matcher(path, path));
         // Closed prefixes replace regular expressions, so they rank like them.
-        let rejected_paths = self.rejected_paths.iter();
-        let closed = rejected_paths.map(|path| self.matcher(path, &pattern));
-        if self.rejects_all {
+        let rejected_paths = self.fail_closed_prefixes.iter();
+        let closed = rejected_paths.map(|path| self.build_matcher(path, &pattern));
+        if self.has_unsupported_condition {
             (Vec::new(), open.chain(closed).collect())
         } else {
             (open.collect(), closed.collect())
@@ -103,19 +103,19 @@ impl Conditions {
     }
 
     /// Builds the match for `path`, with the rank that the path `ranked_as` would have.
-    fn matcher(&self, path: &Path, ranked_as: &Path) -> Matcher {
+    fn build_matcher(&self, path: &Path, ranked_as: &Path) -> Matcher {
         let is_plain = |host: &Host| matches!(host, Host::Exact(_));
         let hosts =
             u64::from(!self.hosts.is_empty() && self.hosts.iter().all(is_plain)) * EXACT_HOSTS_RANK_BIT;
         let headers = (self.headers.len() as u64).min(255) << 52;
         let path_rank = match ranked_as {
             Path::Regex(_) => REGEX_RANK_BIT | (self.regex_priority & 0xffff_ffff) << 19,
-            Path::Prefix(_) if !self.has_paths => 0,
+            Path::Prefix(_) if !self.has_explicit_paths => 0,
             Path::Prefix(start) => start.len() as u64 & 0x7_ffff,
         };
         let rank = self.condition_count << 61 | hosts | headers | path_rank;
         Matcher {
-            rank: self.expression_rank.unwrap_or(rank),
+            kong_rank: self.expression_rank.unwrap_or(rank),
             hosts: self.hosts.clone(),
             path: path.clone(),
             methods: self.methods.clone(),
@@ -129,17 +129,17 @@ impl Conditions {
 #[derive(Clone, Copy)]
 pub(crate) struct MatchReader<'n> {
     /// Whether a path with special characters is a regular expression even without a leading `~` (Kong before 3.0).
-    pub(crate) has_implicit_regex: bool,
+    pub(crate) has_unprefixed_regex_paths: bool,
     /// Whether a plugin may deny access to the route.
-    pub(crate) is_protected: bool,
-    pub(crate) notes: &'n Diagnostics,
+    pub(crate) has_access_control: bool,
+    pub(crate) diagnostics: &'n Diagnostics,
 }
 
 impl MatchReader<'_> {
     /// Reads the conditions. Returns `None` if the route matches no HTTP request, or is skipped because a condition is
     /// unsupported.
-    pub(crate) fn conditions(self, record: &Record<'_>) -> Option<Conditions> {
-        let notes = self.notes;
+    pub(crate) fn read_conditions(self, record: &Record<'_>) -> Option<MatchConditions> {
+        let notes = self.diagnostics;
         if record.text("path_handling") == Some("v1") {
             let instead = "paths are joined as in `v0`, the default since Kong 3.0";
             let at = record.location_of("path_handling");
@@ -169,10 +169,10 @@ impl MatchReader<'_> {
                 methods: texts("methods"),
             },
             Some(Some(lists)) => lists,
-            Some(None) if self.is_protected => {
+            Some(None) if self.has_access_control => {
                 let problem = "the expression is not supported, and the route may be protected by a plugin";
                 let remedy = "rewrite it with `paths`, `hosts` and `methods`";
-                record.error("expression", problem, remedy);
+                record.report_error("expression", problem, remedy);
                 return None;
             }
             Some(None) => {
@@ -186,8 +186,9 @@ impl MatchReader<'_> {
             let instead = "the route matches any server name, use `hosts` to restrict it";
             record.warn("snis", problem, instead);
         }
-        let hosts = hosts(&lists.hosts, &record.location_of("hosts"), notes);
-        let (paths, closed) = self.paths(&lists.paths, &record.location_of("paths"));
+        let hosts = parse_hosts(&lists.hosts, &record.location_of("hosts"), notes);
+        let (paths, closed) =
+            self.parse_served_and_rejected_paths(&lists.paths, &record.location_of("paths"));
         let mut methods = lists.methods;
         let has_methods = !methods.is_empty();
         methods.retain(|method| !matches!(method.as_str(), "TRACE" | "CONNECT"));
@@ -196,10 +197,10 @@ impl MatchReader<'_> {
             record.warn("methods", problem, "the route is skipped");
             return None;
         }
-        let headers = record.text_map("headers").into_iter();
-        let headers: Vec<_> = headers.map(|one| header(one, self.notes)).collect();
+        let headers = record.read_text_map("headers").into_iter();
+        let headers: Vec<_> = headers.map(|one| header(one, self.diagnostics)).collect();
         let has_headers = !headers.is_empty();
-        let is_known = |(_, pattern): &(String, Secret)| Pattern::try_new(&pattern.text).is_ok();
+        let is_known = |(_, pattern): &(String, InterpolatedString)| Pattern::try_new(&pattern.text).is_ok();
         let (mut headers, unknown): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_known);
         for (name, _) in &unknown {
             let shown_name = sanitize_for_message(name);
@@ -216,15 +217,15 @@ impl MatchReader<'_> {
             has_paths,
             has_server_names,
         ];
-        let is_known = (!is_closed || self.is_protected) && !(paths.is_empty() && closed.is_empty());
-        is_known.then(|| Conditions {
+        let is_known = (!is_closed || self.has_access_control) && !(paths.is_empty() && closed.is_empty());
+        is_known.then(|| MatchConditions {
             hosts,
             paths,
-            rejected_paths: closed,
-            rejects_all: is_closed,
+            fail_closed_prefixes: closed,
+            has_unsupported_condition: is_closed,
             methods,
             headers,
-            has_paths,
+            has_explicit_paths: has_paths,
             condition_count: kinds.into_iter().map(u64::from).sum(),
             regex_priority: record.parse("regex_priority", "integer").unwrap_or(0),
             expression_rank: expression.map(|_| {
@@ -236,7 +237,7 @@ impl MatchReader<'_> {
 
     /// Reports an unsupported match condition and its consequence.
     fn report_unsupported(self, record: &Record<'_>, key: &str, problem: impl Into<String>) {
-        let instead = if self.is_protected {
+        let instead = if self.has_access_control {
             "the route may be protected by a plugin, so all requests that match its other conditions get \
              503"
         } else {
@@ -246,7 +247,7 @@ impl MatchReader<'_> {
     }
 
     /// Returns the route's paths (`/` if it lists none), and the prefixes to close for unsupported regular expressions.
-    fn paths(self, written: &[String], at: &Location) -> (Vec<Path>, Vec<Path>) {
+    fn parse_served_and_rejected_paths(self, written: &[String], at: &Location) -> (Vec<Path>, Vec<Path>) {
         if written.is_empty() {
             return (vec![Path::Prefix("/".to_owned())], Vec::new());
         }
@@ -254,28 +255,28 @@ impl MatchReader<'_> {
         let (mut paths, mut closed) = (Vec::new(), Vec::new());
         for text in written {
             let marked = text.strip_prefix('~');
-            let unmarked =
-                Some(text.as_str()).filter(|text| self.has_implicit_regex && !text.bytes().all(is_plain));
+            let unmarked = Some(text.as_str())
+                .filter(|text| self.has_unprefixed_regex_paths && !text.bytes().all(is_plain));
             let Some(pattern) = marked.or(unmarked) else {
                 if text.starts_with('/') && text.contains(['?', '<', '[', '{', '\\', '|', '^']) {
                     let problem = format!("invalid path `{}`", sanitize_for_message(text));
                     let pattern = template_to_regex(text);
                     let pattern = sanitize_for_message(&pattern);
                     let remedy = format!("regular expressions must start with `~`: use `~{pattern}`");
-                    self.notes.error(at, problem, remedy);
+                    self.diagnostics.error(at, problem, remedy);
                     continue;
                 }
                 push_unique(&mut paths, Path::Prefix(text.clone()));
                 continue;
             };
-            let pattern = &for_encoded_paths(pattern.trim_start_matches('^'));
+            let pattern = &percent_encode_pattern(pattern.trim_start_matches('^'));
             let Err(error) = Pattern::try_new(pattern) else {
                 push_unique(&mut paths, Path::Regex(pattern.clone()));
                 continue;
             };
             let shown_text = sanitize_for_message(text);
             let problem = format!("unsupported regular expression `{shown_text}`: {error}");
-            let instead = if self.is_protected {
+            let instead = if self.has_access_control {
                 let beginning = literal_prefix(pattern);
                 let instead = format!(
                     "the route may be protected by a plugin, so all paths that start with `{}` get 503",
@@ -286,7 +287,7 @@ impl MatchReader<'_> {
             } else {
                 "the route does not match this path".to_owned()
             };
-            self.notes.warn(at, problem, instead);
+            self.diagnostics.warn(at, problem, instead);
         }
         (paths, closed)
     }
@@ -294,9 +295,9 @@ impl MatchReader<'_> {
 
 /// Converts an OpenAPI-style `path` to a regular expression in which each `{NAME}` matches one segment.
 fn template_to_regex(path: &str) -> Cow<'_, str> {
-    static PARAMETER: LazyLock<Regex> =
+    static PATH_PARAMETER_PATTERN: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"\{([A-Za-z_][A-Za-z0-9_]*)\}").expect("a valid pattern"));
-    PARAMETER.replace_all(path, "(?<$1>[^/]+)")
+    PATH_PARAMETER_PATTERN.replace_all(path, "(?<$1>[^/]+)")
 }
 
 /// Appends `value` unless `values` has it.
@@ -315,7 +316,7 @@ fn literal_prefix(pattern: &str) -> String {
     if is_rooted { whole } else { "/" }.to_owned()
 }
 
-fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
+fn parse_hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
     let read = |text: &String| {
         let text = text.to_ascii_lowercase();
         let is_at_an_end = !text.trim_start_matches('*').trim_end_matches('*').contains('*');
@@ -353,12 +354,12 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
 }
 
 /// Returns a header's name and the pattern that one of its values must match. Kong compares case-insensitively.
-fn header((name, values): (&str, Vec<&str>), notes: &Diagnostics) -> (String, Secret) {
-    let mut pattern = Secret::literal("(?i)");
+fn header((name, values): (&str, Vec<&str>), notes: &Diagnostics) -> (String, InterpolatedString) {
+    let mut pattern = InterpolatedString::literal("(?i)");
     for (index, value) in values.into_iter().enumerate() {
         let (before, value, encoding, after) = match value.strip_prefix("~*") {
-            Some(pattern) => (".*(?:", pattern, Encoding::Plain, ").*"),
-            None => ("", value, Encoding::Regex, ""),
+            Some(pattern) => (".*(?:", pattern, LiteralEncoding::Plain, ").*"),
+            None => ("", value, LiteralEncoding::Regex, ""),
         };
         pattern.text.extend([if index == 0 { "" } else { "|" }, before]);
         pattern = pattern.concat(notes.substitutions.secret(value, encoding));

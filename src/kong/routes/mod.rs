@@ -14,7 +14,7 @@ mod path_regex;
 mod path_template;
 mod priority;
 
-pub(crate) use draft::{RequestHandling, RouteDraft, drafts};
-pub use path_regex::prefix_regex;
-pub(crate) use path_regex::strip_rewrite;
+pub(crate) use draft::{RequestHandling, RouteDraft, build_route_drafts};
+pub use path_regex::allow_any_suffix;
+pub(crate) use path_regex::strip_prefix_rewrite;
 pub(crate) use path_template::{has_template, path_template};

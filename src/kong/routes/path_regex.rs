@@ -7,10 +7,10 @@ use weir_config::Location;
 use weir_config::document::Item;
 
 /// The ASCII characters that are percent-encoded in a path, and that a pattern may write with a backslash.
-const ENCODED_CHARS: &str = "{}|^\\<>\"` ";
+const PERCENT_ENCODED_CHARS: &str = "{}|^\\<>\"` ";
 
 /// Adapts `pattern` to paths in which all characters that are not valid in a URL are percent-encoded.
-pub(crate) fn for_encoded_paths(pattern: &str) -> String {
+pub(crate) fn percent_encode_pattern(pattern: &str) -> String {
     let mut output = String::with_capacity(pattern.len());
     let mut rest = pattern;
     while let Some(c) = rest.chars().next() {
@@ -24,7 +24,9 @@ pub(crate) fn for_encoded_paths(pattern: &str) -> String {
                     .unwrap_or_default();
                 match escaped {
                     's' => output.push_str("(?:%20)"),
-                    c if ENCODED_CHARS.contains(c) || !c.is_ascii() => push_encoded(&mut output, c),
+                    c if PERCENT_ENCODED_CHARS.contains(c) || !c.is_ascii() => {
+                        push_percent_encoded(&mut output, c);
+                    }
                     c => output.extend(['\\', c]),
                 }
             }
@@ -42,8 +44,8 @@ pub(crate) fn for_encoded_paths(pattern: &str) -> String {
                 push_char_class(&mut output, class);
                 rest = tail.strip_prefix(']').unwrap_or(tail);
             }
-            '<' | '>' | '"' | '`' | ' ' => push_encoded(&mut output, c),
-            c if !c.is_ascii() => push_encoded(&mut output, c),
+            '<' | '>' | '"' | '`' | ' ' => push_percent_encoded(&mut output, c),
+            c if !c.is_ascii() => push_percent_encoded(&mut output, c),
             c => output.push(c),
         }
     }
@@ -86,12 +88,12 @@ fn push_char_class(output: &mut String, class: &str) {
     }
     for (at, c) in others.into_iter().chain(has_space.then_some(' ')).enumerate() {
         output.push_str(if at == 0 { "" } else { "|" });
-        push_encoded(output, c);
+        push_percent_encoded(output, c);
     }
     output.push(')');
 }
 
-fn push_encoded(output: &mut String, c: char) {
+fn push_percent_encoded(output: &mut String, c: char) {
     output.push_str("(?:");
     for byte in c.encode_utf8(&mut [0; 4]).bytes() {
         let _ = write!(output, "%{byte:02X}");
@@ -101,7 +103,7 @@ fn push_encoded(output: &mut String, c: char) {
 
 /// Returns a pattern that matches a whole path if `pattern` matches a prefix of it.
 #[must_use]
-pub fn prefix_regex(pattern: &str) -> String {
+pub fn allow_any_suffix(pattern: &str) -> String {
     let is_simple = !pattern.contains('|');
     match pattern.strip_suffix('$') {
         Some(whole) if is_simple && !whole.ends_with('\\') => whole.to_owned(),
@@ -111,7 +113,7 @@ pub fn prefix_regex(pattern: &str) -> String {
 }
 
 /// Builds the rewrite that removes the prefix that one of `patterns` matches.
-pub(crate) fn strip_rewrite(location: &Location, patterns: &[String]) -> Item {
+pub(crate) fn strip_prefix_rewrite(location: &Location, patterns: &[String]) -> Item {
     let names = regex::Regex::new(r"\(\?P?<[A-Za-z_][A-Za-z0-9_.\[\]]*>").expect("a valid pattern");
     let unnamed = patterns
         .iter()
@@ -135,7 +137,7 @@ mod tests {
             (r"/a\$", r"/a\$.*"),
             ("/a|/b$", "(?:/a|/b$).*"),
         ] {
-            assert_eq!(prefix_regex(pattern), expected);
+            assert_eq!(allow_any_suffix(pattern), expected);
         }
     }
 
@@ -152,7 +154,7 @@ mod tests {
             (r"/[]a]", "/[]a]"),
             ("/[^ /]+", "/[^ /]+"),
         ] {
-            assert_eq!(for_encoded_paths(pattern), expected, "{pattern}");
+            assert_eq!(percent_encode_pattern(pattern), expected, "{pattern}");
         }
     }
 }

@@ -3,12 +3,12 @@
 use weir_config::document::Item;
 use weir_config::{Pattern, Replacement};
 
-use super::path_regex::prefix_regex;
+use super::path_regex::allow_any_suffix;
 use crate::model::Plugin;
 
 /// Whether the `replace.uri` of `plugin` is a template.
 pub(crate) fn has_path_template(plugin: &Plugin<'_>) -> bool {
-    let uri = plugin.config.record("replace").text("uri");
+    let uri = plugin.config.read_record("replace").text("uri");
     uri.is_some_and(has_template)
 }
 
@@ -19,11 +19,11 @@ pub(crate) fn has_path_template(plugin: &Plugin<'_>) -> bool {
 /// Weir cannot evaluate the template.
 pub(crate) fn path_template(plugin: &Plugin<'_>, pattern: Option<&str>) -> Result<Option<Item>, BadTemplate> {
     let config = &plugin.config;
-    let uri = config.record("replace").text("uri");
+    let uri = config.read_record("replace").text("uri");
     let Some(uri) = uri.filter(|uri| has_template(uri)) else {
         return Ok(None);
     };
-    let regex = prefix_regex(pattern.ok_or(BadTemplate)?);
+    let regex = allow_any_suffix(pattern.ok_or(BadTemplate)?);
     let mut replacement = String::new();
     let mut rest = uri;
     while let Some((before, after)) = rest.split_once("$(") {

@@ -6,20 +6,20 @@
 
 use std::cmp::Reverse;
 
-use weir_config::document::Secret;
+use weir_config::document::InterpolatedString;
 
 /// One combination of conditions under which a route matches a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Matcher {
     /// Kong's precedence; higher ranks are tried first.
-    pub(crate) rank: u64,
+    pub(crate) kong_rank: u64,
     /// The hosts to match; empty matches any host.
     pub(crate) hosts: Vec<Host>,
     pub(crate) path: Path,
     /// The methods to match; empty matches any method.
     pub(crate) methods: Vec<String>,
     /// The header names and their patterns, sorted by name.
-    pub(crate) headers: Vec<(String, Secret)>,
+    pub(crate) headers: Vec<(String, InterpolatedString)>,
     /// Whether only requests over plain HTTP match.
     pub(crate) is_http_only: bool,
 }
@@ -92,24 +92,24 @@ impl Matcher {
             (Path::Prefix(a), Path::Prefix(b)) => a.starts_with(&**b) || b.starts_with(&**a),
             _ => true,
         };
-        methods && paths && self.shared_hosts(other).next().is_some()
+        methods && paths && self.overlapping_host_pairs(other).next().is_some()
     }
 
     /// Returns the pairs of overlapping hosts; `None` means any host.
-    fn shared_hosts<'u>(
+    fn overlapping_host_pairs<'u>(
         &'u self,
         other: &'u Self,
     ) -> impl Iterator<Item = (Option<&'u Host>, Option<&'u Host>)> {
         let pairs = self
-            .each_host()
-            .flat_map(|a| other.each_host().map(move |b| (a, b)));
+            .hosts_or_any()
+            .flat_map(|a| other.hosts_or_any().map(move |b| (a, b)));
         pairs.filter(|pair| match pair {
             (Some(a), Some(b)) => a.overlaps(b),
             _ => true,
         })
     }
 
-    fn each_host(&self) -> impl Iterator<Item = Option<&Host>> {
+    fn hosts_or_any(&self) -> impl Iterator<Item = Option<&Host>> {
         let any = self.hosts.is_empty().then_some(None);
         self.hosts.iter().map(Some).chain(any)
     }
@@ -133,7 +133,7 @@ impl Matcher {
             let (own, others) = (ranks(self, own), ranks(other, others));
             own > others || (own == others && !is_later && !self.is_duplicate(other))
         };
-        self.shared_hosts(other).all(before)
+        self.overlapping_host_pairs(other).all(before)
     }
 
     /// Whether both have the same conditions apart from their hosts. Weir would reject the second as a duplicate.
@@ -148,9 +148,9 @@ impl Matcher {
 
 /// Returns the priority that each match needs for Weir to route as Kong does. The matches are in file order, which breaks ties
 /// that Kong leaves undefined.
-pub(crate) fn priorities(matches: &[Matcher]) -> Vec<u16> {
+pub(crate) fn assign_priorities(matches: &[Matcher]) -> Vec<u16> {
     let mut order: Vec<usize> = (0..matches.len()).collect();
-    order.sort_by_key(|index| Reverse(matches[*index].rank));
+    order.sort_by_key(|index| Reverse(matches[*index].kong_rank));
     let mut priorities = vec![0_u16; matches.len()];
     for (position, index) in order.iter().enumerate().rev() {
         for later in &order[position + 1..] {

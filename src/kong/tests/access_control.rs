@@ -6,12 +6,12 @@ use weir_config::PathMatch;
 use super::*;
 
 /// Returns a Kong file with one service `s` that has `routes`, followed by `rest`.
-fn file(routes: &str, rest: &str) -> String {
+fn kong_yaml_with_routes(routes: &str, rest: &str) -> String {
     format!("_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', routes: [{routes}]}}]\n{rest}")
 }
 
-fn status(config: &Config, name: &str) -> Option<u16> {
-    match &route(config, name).action {
+fn fixed_response_status(config: &Config, name: &str) -> Option<u16> {
+    match &find_route(config, name).action {
         RouteAction::Respond(response) => Some(response.status.as_u16()),
         RouteAction::Redirect(redirect) => Some(redirect.status.as_u16()),
         RouteAction::Forward(_) | RouteAction::Split(_) => None,
@@ -24,8 +24,8 @@ fn keys_merged_from_another_record_apply() {
                   plugins: [{name: ip-restriction, config: {<<: *office, message: Office only}}]}";
     let shared =
         "_office: &office {allow: [10.0.0.0/8]}\n_strict: &strict {strip_path: false, protocols: [https]}\n";
-    let (config, findings) = converted(&format!("{shared}{}", file(routes, "")));
-    let admin = route(&config, "admin");
+    let (config, findings) = convert_with_findings(&format!("{shared}{}", kong_yaml_with_routes(routes, "")));
+    let admin = find_route(&config, "admin");
     let restriction = admin.terms.ip_restriction.as_ref().unwrap();
     assert_eq!(
         (restriction.allow.len(), &*restriction.message),
@@ -34,7 +34,10 @@ fn keys_merged_from_another_record_apply() {
     let RouteAction::Forward(forward) = &admin.action else {
         panic!("{admin:?}")
     };
-    assert_eq!((&forward.path, status(&config, "admin-http")), (&None, Some(426)));
+    assert_eq!(
+        (&forward.path, fixed_response_status(&config, "admin-http")),
+        (&None, Some(426))
+    );
     assert_eq!(findings, [""; 0]);
 }
 
@@ -55,7 +58,7 @@ fn ip_restrictions_are_never_read_partially() {
         ),
     ] {
         let plugin = format!("plugins: [{{name: ip-restriction, config: {config}}}]");
-        let found = errors(&file("{name: r}", &plugin));
+        let found = conversion_errors(&kong_yaml_with_routes("{name: r}", &plugin));
         assert!(found.contains(expected), "{config}\n{found}");
     }
 }
@@ -71,12 +74,16 @@ fn requests_of_a_protected_route_do_not_fall_through() {
     ] {
         let routes = |plugins: &str| {
             let guarded = format!("{{name: admin, {conditions}, plugins: [{plugins}]}}");
-            let text = file(&format!("{{name: site, paths: [/]}}, {guarded}"), "");
-            converted(&text.replace("3.0", version))
+            let text = kong_yaml_with_routes(&format!("{{name: site, paths: [/]}}, {guarded}"), "");
+            convert_with_findings(&text.replace("3.0", version))
         };
         let (config, findings) = routes("{name: key-auth}");
-        let closed = route(&config, "admin-closed");
-        assert_eq!(status(&config, "admin-closed"), Some(503), "{conditions}");
+        let closed = find_route(&config, "admin-closed");
+        assert_eq!(
+            fixed_response_status(&config, "admin-closed"),
+            Some(503),
+            "{conditions}"
+        );
         let start = match &closed.matches[0].path {
             PathMatch::Start(start) | PathMatch::Prefix(start) => start,
             other => panic!("{other:?}"),
@@ -95,17 +102,17 @@ fn requests_of_a_protected_route_do_not_fall_through() {
 
 #[test]
 fn an_sni_route_requires_keys_for_any_server_name() {
-    let (config, findings) = converted(&file(
+    let (config, findings) = convert_with_findings(&kong_yaml_with_routes(
         "{name: site, paths: [/]}, {name: admin, paths: [/admin], snis: [a.test], plugins: [{name: key-auth}]}",
         "",
     ));
-    assert!(route(&config, "admin").auth.is_some() && status(&config, "admin").is_none());
+    assert!(find_route(&config, "admin").auth.is_some() && fixed_response_status(&config, "admin").is_none());
     assert!(findings[0].contains("matching by SNI"), "{findings:?}");
 }
 
 #[test]
 fn routes_without_an_upstream_still_match_unless_the_service_is_disabled() {
-    let (config, findings) = converted(
+    let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\nservices:\n- {name: s, url: 'http://h', routes: [{name: site, paths: [/]}]}\n\
          - {name: t, host: drained, routes: [{name: idle, paths: [/idle]}]}\n\
          - name: legacy\n  url: http://h\n  enabled: false\n  routes:\n\
@@ -114,7 +121,13 @@ fn routes_without_an_upstream_still_match_unless_the_service_is_disabled() {
     );
     let names: Vec<_> = config.routes.iter().map(|route| &*route.name).collect();
     assert_eq!(names, ["site", "idle", "lost"]);
-    assert_eq!([status(&config, "idle"), status(&config, "lost")], [Some(503); 2]);
+    assert_eq!(
+        [
+            fixed_response_status(&config, "idle"),
+            fixed_response_status(&config, "lost")
+        ],
+        [Some(503); 2]
+    );
     assert_eq!(config.upstreams.len(), 1);
     let [disabled, drained] = findings.as_slice() else {
         panic!("{findings:?}")
@@ -128,12 +141,12 @@ fn routes_without_an_upstream_still_match_unless_the_service_is_disabled() {
 
 #[test]
 fn denied_anonymous_clients_get_401() {
-    let (config, findings) = converted(&file(
+    let (config, findings) = convert_with_findings(&kong_yaml_with_routes(
         "{name: r}",
         "plugins: [{name: key-auth, config: {anonymous: nobody}}]\n\
          consumers: [{username: nobody, plugins: [{name: request-termination}]}, {username: a, keyauth_credentials: [{key: k}]}]",
     ));
-    assert_eq!(route(&config, "r").auth.as_ref().unwrap().anonymous, None);
+    assert_eq!(find_route(&config, "r").auth.as_ref().unwrap().anonymous, None);
     assert_eq!(config.consumers.len(), 1);
     assert!(
         findings[0].ends_with(
@@ -145,14 +158,14 @@ fn denied_anonymous_clients_get_401() {
 
 #[test]
 fn clients_are_sent_to_https_before_they_are_asked_for_keys() {
-    let (config, _) = converted(&file(
+    let (config, _) = convert_with_findings(&kong_yaml_with_routes(
         "{name: r, protocols: [https], https_redirect_status_code: 301}",
         "plugins: [{name: key-auth}, {name: ip-restriction, config: {deny: [10.0.0.1]}}, {name: request-size-limiting}]",
     ));
     let [redirect, served] = config.routes.as_slice() else {
         panic!("{:?}", config.routes)
     };
-    assert_eq!(status(&config, &redirect.name), Some(301));
+    assert_eq!(fixed_response_status(&config, &redirect.name), Some(301));
     assert!(redirect.auth.is_none() && redirect.terms == Default::default());
     assert!(served.auth.is_some() && served.terms != Default::default());
 }
@@ -160,7 +173,7 @@ fn clients_are_sent_to_https_before_they_are_asked_for_keys() {
 #[test]
 fn basic_auth_is_converted_with_its_unhashed_passwords() {
     let hashed = "0beec7b5ea3f0fdbc95d0dd47f3c5bc275da8a33";
-    let text = file(
+    let text = kong_yaml_with_routes(
         "{name: both, paths: [/both], plugins: [{name: key-auth}]}, \
          {name: either, paths: [/either], plugins: [{name: key-auth, config: {anonymous: guest}}, \
          {name: basic-auth, config: {anonymous: guest}}]}, {name: basic, paths: [/basic]}",
@@ -171,7 +184,7 @@ fn basic_auth_is_converted_with_its_unhashed_passwords() {
              basicauth_credentials: [{{consumer: bob, username: bobby, password: '1234'}}]"
         ),
     );
-    let (config, findings) = converted(&text);
+    let (config, findings) = convert_with_findings(&text);
     let auth = |route: usize| {
         let auth = config.to_unredacted_json()["routes"][route]["auth"].clone();
         ["from", "hide_credentials", "anonymous"].map(|key| auth[key].clone())
@@ -208,7 +221,7 @@ fn basic_auth_is_converted_with_its_unhashed_passwords() {
         findings[0].contains("Kong's password hashes are not supported"),
         "{findings:?}"
     );
-    let (config, findings) = converted(&format!("_transform: false\n{text}"));
+    let (config, findings) = convert_with_findings(&format!("_transform: false\n{text}"));
     assert!(
         config
             .consumers

@@ -5,15 +5,15 @@ use serde_json::{Value, json};
 use super::*;
 
 /// Returns a Kong file with a service `s` that has one route and `plugins`, followed by `rest`.
-fn file(plugins: &str, rest: &str) -> String {
+fn kong_yaml_with_plugins(plugins: &str, rest: &str) -> String {
     format!(
         "_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', plugins: [{plugins}], \
          routes: [{{name: r, paths: [/r]}}]}}]\n{rest}"
     )
 }
 
-fn auth_of(text: &str) -> (Value, Value, Vec<String>) {
-    let (config, findings) = converted(text);
+fn convert_auth_and_consumers(text: &str) -> (Value, Value, Vec<String>) {
+    let (config, findings) = convert_with_findings(text);
     let json = config.to_unredacted_json();
     (
         json["routes"][0]["auth"].clone(),
@@ -26,8 +26,10 @@ fn auth_of(text: &str) -> (Value, Value, Vec<String>) {
 fn tokens_are_looked_for_and_checked_as_kong_does() {
     let consumers = "consumers: [{id: a, username: app, jwt_secrets: [{key: issuer, secret: hush}]}]\n\
                      jwt_secrets: [{consumer: app, key: other, secret: c2VjcmV0, algorithm: HS512}]";
-    let (auth, consumers_json, findings) =
-        auth_of(&file("{name: jwt, config: {claims_to_verify: [exp]}}", consumers));
+    let (auth, consumers_json, findings) = convert_auth_and_consumers(&kong_yaml_with_plugins(
+        "{name: jwt, config: {claims_to_verify: [exp]}}",
+        consumers,
+    ));
     assert_eq!(auth["from"], json!(["jwt", "jwt:query:jwt"]));
     assert_eq!(auth["tokens"]["verify"], json!(["exp"]));
     let tokens = &consumers_json[0]["tokens"];
@@ -44,7 +46,7 @@ fn tokens_are_looked_for_and_checked_as_kong_does() {
     let config = "{name: jwt, config: {uri_param_names: [], cookie_names: [session], header_names: [Authorization, X-Token], \
                   key_claim_name: kid, secret_is_base64: true, maximum_expiration: 3600, run_on_preflight: false, \
                   claims_to_verify: [exp, nbf]}}";
-    let (auth, consumers, _) = auth_of(&file(config, consumers));
+    let (auth, consumers, _) = convert_auth_and_consumers(&kong_yaml_with_plugins(config, consumers));
     assert_eq!(
         auth["from"],
         json!(["jwt", "jwt:header:x-token", "jwt:cookie:session"])
@@ -56,7 +58,7 @@ fn tokens_are_looked_for_and_checked_as_kong_does() {
     assert_eq!(auth["options_pass"], true);
     assert_eq!(consumers[0]["tokens"][1]["secret"], json!(["base64:c2VjcmV0"]));
     // Kong looks at no time unless it is told to.
-    let (auth, ..) = auth_of(&file("{name: jwt}", ""));
+    let (auth, ..) = convert_auth_and_consumers(&kong_yaml_with_plugins("{name: jwt}", ""));
     assert_eq!(auth["tokens"]["verify"], "none");
 }
 
@@ -84,7 +86,7 @@ fn unusable_jwt_keys_are_skipped_and_reported() {
         "consumers: [{{id: a, username: app, jwt_secrets: [{}]}}]",
         secrets.join(", ")
     );
-    let (_, consumers, findings) = auth_of(&file(
+    let (_, consumers, findings) = convert_auth_and_consumers(&kong_yaml_with_plugins(
         "{name: jwt, config: {claims_to_verify: [exp]}}",
         &consumers,
     ));
@@ -110,7 +112,7 @@ fn acl_groups_control_access_and_are_not_limit_groups() {
                 - {id: b, username: root, keyauth_credentials: [{key: l}], groups: [{name: gold}]}\n\
                 acls: [{consumer: root, group: admins}]\n\
                 consumer_groups: [{name: gold, plugins: [{name: rate-limiting, config: {minute: 5}}]}]";
-    let (auth, consumers, findings) = auth_of(&file(
+    let (auth, consumers, findings) = convert_auth_and_consumers(&kong_yaml_with_plugins(
         "{name: key-auth}, {name: acl, config: {allow: [gold]}}",
         rest,
     ));
@@ -121,19 +123,22 @@ fn acl_groups_control_access_and_are_not_limit_groups() {
     assert_eq!(consumers[0]["groups"], json!(["gold"]));
     assert_eq!(consumers[1]["groups"], json!(["admins", "gold-limits"]));
     assert_eq!(findings, [""; 0]);
-    let (auth, ..) = auth_of(&file(
+    let (auth, ..) = convert_auth_and_consumers(&kong_yaml_with_plugins(
         "{name: key-auth}, {name: acl, config: {deny: [nobody]}}",
         "",
     ));
     assert_eq!(auth["deny"], json!(["group:nobody"]), "a group may be empty");
-    let found = errors(&file("{name: key-auth}, {name: acl}", ""));
+    let found = conversion_errors(&kong_yaml_with_plugins("{name: key-auth}, {name: acl}", ""));
     assert!(
         found.contains("the `acl` plugin has no groups; set `allow` or `deny`"),
         "{found}"
     );
     // Nobody asks who calls, so nobody may.
-    let (config, findings) = converted(&file("{name: acl, config: {allow: [gold]}}", ""));
-    let RouteAction::Respond(response) = &route(&config, "r").action else {
+    let (config, findings) = convert_with_findings(&kong_yaml_with_plugins(
+        "{name: acl, config: {allow: [gold]}}",
+        "",
+    ));
+    let RouteAction::Respond(response) = &find_route(&config, "r").action else {
         panic!("it is open")
     };
     assert_eq!(response.status, 401);
@@ -145,7 +150,7 @@ fn acl_groups_control_access_and_are_not_limit_groups() {
 
 #[test]
 fn groups_and_their_limits_are_found_as_kong_exports_them() {
-    let (config, findings) = converted(
+    let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\n_transform: false\nservices: [{id: s1, name: s, host: h}]\n\
          routes: [{id: r1, name: r, service: s1, paths: [/]}]\nplugins: [{id: p, name: key-auth, service: s1}]\n\
          consumers: [{id: c1, username: ann}]\nkeyauth_credentials: [{id: k1, consumer: c1, key: k}]\n\
@@ -159,11 +164,11 @@ fn groups_and_their_limits_are_found_as_kong_exports_them() {
 
 #[test]
 fn bots_and_listed_user_agents_are_denied() {
-    let (config, findings) = converted(&file(
+    let (config, findings) = convert_with_findings(&kong_yaml_with_plugins(
         "{name: bot-detection, config: {deny: [badbot], allow: ['^goodbot']}}",
         "",
     ));
-    let agents = route(&config, "r").terms.user_agents.as_ref().unwrap();
+    let agents = find_route(&config, "r").terms.user_agents.as_ref().unwrap();
     let admitted =
         ["curl/8", "badbot/1", "goodbot/1", "Googlebot/2.1"].map(|agent| agents.admits(agent.as_bytes()));
     assert_eq!(admitted, [true, false, true, false]);
@@ -178,19 +183,19 @@ fn a_variable_may_hold_a_list() {
         text: text.to_owned(),
     };
     let sites = |name: &str| (name == "SITES").then(|| "[\"https://a.test\", \"https://b.test\"]".to_owned());
-    let conversion = convert_all(&[source], PolicyMapping::Followed, &sites).unwrap();
+    let conversion = convert_all(&[source], SyncPolicyMapping::Followed, &sites).unwrap();
     let expected = "origins: [https://a.test, https://b.test]";
     assert!(conversion.yaml.contains(expected), "{}", conversion.yaml);
 }
 
 #[test]
 fn a_placeholder_is_no_credential_unless_its_variable_is_set() {
-    let text = file(
+    let text = kong_yaml_with_plugins(
         "{name: key-auth}",
         "consumers:\n- {id: a, username: app, keyauth_credentials: [{key: $API_KEY}, {key: $OPTIONAL_KEY}]}\n\
          - {id: b, username: admin, basicauth_credentials: [{username: '${ADMIN}', password: 'pa$$word'}]}",
     );
-    let found = errors(&text);
+    let found = conversion_errors(&text);
     for name in ["`$API_KEY`", "`$OPTIONAL_KEY`", "`${ADMIN}`"] {
         assert!(
             found.contains(&format!("unresolved placeholder {name}; set the variable")),
@@ -208,7 +213,7 @@ fn a_placeholder_is_no_credential_unless_its_variable_is_set() {
         "ADMIN" => Some("root".to_owned()),
         _ => None,
     };
-    let conversion = convert_all(&sources, PolicyMapping::Followed, &set).unwrap();
+    let conversion = convert_all(&sources, SyncPolicyMapping::Followed, &set).unwrap();
     let hash = weir_auth::CredentialHash::of_key(b"k1").to_string();
     assert!(
         conversion.yaml.contains(&hash) && conversion.yaml.contains("root:"),
@@ -234,7 +239,8 @@ fn a_ttl_becomes_an_expiry_if_the_file_determines_one() {
     ] {
         let consumers =
             format!("consumers: [{{id: a, username: app, keyauth_credentials: [{{key: k, {fields}}}]}}]");
-        let (config, findings) = converted(&file("{name: key-auth}", &consumers));
+        let (config, findings) =
+            convert_with_findings(&kong_yaml_with_plugins("{name: key-auth}", &consumers));
         let json = config.to_json();
         assert_eq!(
             json["consumers"][0]["keys"][0]["expires"].as_str(),

@@ -26,39 +26,39 @@ const TUTORIAL_WEIR_YAML: &str = include_str!("../../../docs/examples/from-kong.
 const CONSUMERS_YAML: &str = include_str!("consumers.yml");
 const ALL_FEATURES_YAML: &str = include_str!("everything.yml");
 
-fn converted(text: &str) -> (Config, Vec<String>) {
+fn convert_with_findings(text: &str) -> (Config, Vec<String>) {
     let conversion =
-        convert("kong.yml", text, PolicyMapping::Followed).unwrap_or_else(|errors| panic!("{errors}"));
+        convert("kong.yml", text, SyncPolicyMapping::Followed).unwrap_or_else(|errors| panic!("{errors}"));
     let yaml = format!("node_id: a\n{}", conversion.yaml);
     let config = Config::from_yaml("w.yaml", &yaml).unwrap_or_else(|errors| panic!("{errors}\n{yaml}"));
     let findings = conversion.findings.iter().map(ToString::to_string);
     (config, findings.collect())
 }
 
-fn errors(text: &str) -> String {
-    convert("kong.yml", text, PolicyMapping::Followed)
+fn conversion_errors(text: &str) -> String {
+    convert("kong.yml", text, SyncPolicyMapping::Followed)
         .unwrap_err()
         .to_string()
 }
 
-fn route<'c>(config: &'c Config, name: &str) -> &'c RouteConfig {
+fn find_route<'c>(config: &'c Config, name: &str) -> &'c RouteConfig {
     let found = config.routes.iter().find(|route| route.name == name);
     found.unwrap_or_else(|| panic!("no route {name}"))
 }
 
 #[test]
 fn the_tutorials_file_becomes_the_one_in_the_documents() {
-    let conversion = convert("kong.yml", TUTORIAL_KONG_YAML, PolicyMapping::Followed).unwrap();
+    let conversion = convert("kong.yml", TUTORIAL_KONG_YAML, SyncPolicyMapping::Followed).unwrap();
     assert_eq!(conversion.yaml, TUTORIAL_WEIR_YAML, "\n{}", conversion.yaml);
     assert!(conversion.findings.is_empty(), "{:?}", conversion.findings);
 }
 
 #[test]
 fn the_flag_overrides_every_policy() {
-    let conversion = convert("kong.yml", TUTORIAL_KONG_YAML, PolicyMapping::Replaced).unwrap();
+    let conversion = convert("kong.yml", TUTORIAL_KONG_YAML, SyncPolicyMapping::Replaced).unwrap();
     let config = Config::from_yaml("w.yaml", &format!("node_id: a\n{}", conversion.yaml)).unwrap();
     assert!(config.limits.rules.iter().all(|rule| rule.mode.is_none()));
-    let (config, _) = converted(TUTORIAL_KONG_YAML);
+    let (config, _) = convert_with_findings(TUTORIAL_KONG_YAML);
     let modes: Vec<_> = config.limits.rules.iter().map(|rule| rule.mode).collect();
     assert_eq!(modes, [Some(SyncMode::Local), Some(SyncMode::Gossip)]);
 }
@@ -118,7 +118,7 @@ fn invalid_files_are_rejected_with_location_and_remedy() {
             "services[0]: the service has no host; set `url` or `host`",
         ),
     ] {
-        let found = errors(text);
+        let found = conversion_errors(text);
         assert!(found.contains(expected), "{text}\n{found}");
     }
 }
@@ -134,7 +134,7 @@ fn servers_are_chosen_by_the_same_keys() {
             "hash:header:x-user/cookie:id",
         ),
     ] {
-        let (config, findings) = converted(&format!(
+        let (config, findings) = convert_with_findings(&format!(
             "_format_version: '3.0'\nservices: [{{name: s, host: up, routes: [{{name: r}}]}}]\n\
              upstreams: [{{name: up, targets: [{{target: 'h:1'}}], {written}}}]"
         ));
@@ -145,7 +145,7 @@ fn servers_are_chosen_by_the_same_keys() {
 
 #[test]
 fn supported_features_are_converted_and_the_rest_is_reported() {
-    let (config, findings) = converted(ALL_FEATURES_YAML);
+    let (config, findings) = convert_with_findings(ALL_FEATURES_YAML);
     let format = "kong.yml:96:3: plugins[3]: the `file-log` format is not supported; Weir logs all requests with \
          different fields, see docs/access-log.md";
     assert_eq!(findings, [format]);
@@ -160,7 +160,7 @@ fn supported_features_are_converted_and_the_rest_is_reported() {
         (&shop["response_timeout"], &shop["retries"]["tries"]),
         (&"1m 30s".into(), &3.into())
     );
-    let orders = route(&config, "orders");
+    let orders = find_route(&config, "orders");
     let RouteAction::Forward(forward) = &orders.action else {
         panic!("{orders:?}")
     };
@@ -176,7 +176,7 @@ fn supported_features_are_converted_and_the_rest_is_reported() {
     let cors = orders.terms.cors.as_ref().unwrap();
     assert!(cors.credentials && cors.methods.len() == 7);
     assert_eq!(orders.terms.correlation_id.as_ref().unwrap().header, "x-trace");
-    let secure = &route(&config, "secure").terms;
+    let secure = &find_route(&config, "secure").terms;
     assert_eq!(
         (
             secure.body_bytes_max,
@@ -184,7 +184,7 @@ fn supported_features_are_converted_and_the_rest_is_reported() {
         ),
         (Some(2048), 404)
     );
-    let RouteAction::Redirect(redirect) = &route(&config, "orders-http").action else {
+    let RouteAction::Redirect(redirect) = &find_route(&config, "orders-http").action else {
         panic!("clients of http are sent to https")
     };
     assert_eq!(redirect.status, 301);
@@ -192,16 +192,16 @@ fn supported_features_are_converted_and_the_rest_is_reported() {
 
 #[test]
 fn a_route_protected_by_an_unsupported_plugin_is_closed() {
-    let (config, findings) = converted(
+    let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\nservices:\n- name: s\n  url: http://h\n  plugins: [{name: ldap-auth}]\n  routes:\n\
          \x20 - {name: guarded, paths: [/a]}\n- name: t\n  url: http://h\n  routes:\n  - {name: free, paths: [/b]}\n\
          plugins: [{name: datadog}, {name: prometheus}]",
     );
-    let RouteAction::Respond(response) = &route(&config, "guarded").action else {
+    let RouteAction::Respond(response) = &find_route(&config, "guarded").action else {
         panic!("it is open")
     };
     assert_eq!(response.status, 503);
-    assert_eq!(route(&config, "free").upstream(), Some("t"));
+    assert_eq!(find_route(&config, "free").upstream(), Some("t"));
     let expected = [
         "kong.yml:5:13: services[0].plugins[0]: the access control plugin `ldap-auth` is not supported; \
          its routes return 503; `ldap-auth`: remove the plugin if the routes are safe without it",
@@ -215,7 +215,7 @@ fn a_route_protected_by_an_unsupported_plugin_is_closed() {
 
 #[test]
 fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
-    let (config, findings) = converted(CONSUMERS_YAML);
+    let (config, findings) = convert_with_findings(CONSUMERS_YAML);
     let json = config.to_unredacted_json();
     let rules = json["rules"].as_array().unwrap();
     let said = |rule: &serde_json::Value| {
@@ -244,7 +244,7 @@ fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
     assert_eq!(findings.len(), 1, "{findings:?}");
     assert!(findings[0].ends_with("the consumer is skipped, so its credentials are rejected"));
     // As `printf alice-key | sha256sum` has it.
-    let yaml = convert("kong.yml", CONSUMERS_YAML, PolicyMapping::Followed)
+    let yaml = convert("kong.yml", CONSUMERS_YAML, SyncPolicyMapping::Followed)
         .unwrap()
         .yaml;
     assert!(yaml.contains(&weir_auth::CredentialHash::of_key(b"alice-key").to_string()));
@@ -268,13 +268,13 @@ fn a_finding_explains_how_to_get_consumer_ids() {
 fn an_unset_deck_variable_is_reported_once() {
     let text =
         "_format_version: '3.0'\nservices: [{name: s, url: '${{ env \"DECK_URL\" }}', routes: [{name: r}]}]";
-    let found = errors(text);
+    let found = conversion_errors(text);
     assert_eq!(found.matches("services[0]").count(), 1, "{found}");
 }
 
 #[test]
 fn deck_defaults_apply_to_unset_fields() {
-    let (config, findings) = converted(
+    let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\n_info:\n  defaults:\n    route: {strip_path: false, preserve_host: true}\n\
          \x20   service: {retries: 0, read_timeout: 5000}\n    target: {weight: 7}\n\
          \x20   upstream: {healthchecks: {active: {http_path: /up, healthy: {interval: 5}, unhealthy: {http_failures: 2}}}}\n\
@@ -296,7 +296,7 @@ fn deck_defaults_apply_to_unset_fields() {
         (&s["health"]["path"], &s["health"]["timeout"]),
         (&"/up".into(), &"2s".into())
     );
-    let path = |name: &str| match &route(&config, name).action {
+    let path = |name: &str| match &find_route(&config, name).action {
         RouteAction::Forward(forward) => (forward.path.is_some(), forward.host.clone()),
         other => panic!("{other:?}"),
     };
@@ -310,7 +310,7 @@ fn deck_defaults_apply_to_unset_fields() {
 
 #[test]
 fn targets_find_their_upstream_by_its_id_as_kong_exports_them() {
-    let (config, findings) = converted(
+    let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\n_transform: false\nservices: [{id: s1, name: s, host: u, ws_id: w}]\n\
          routes: [{id: r1, name: r, service: s1, paths: [/]}]\nupstreams: [{id: u1, name: u}]\n\
          targets: [{id: t1, upstream: u1, target: 'a:1', weight: 100}]",
@@ -321,13 +321,13 @@ fn targets_find_their_upstream_by_its_id_as_kong_exports_them() {
 
 #[test]
 fn headers_that_weir_sets_are_not_transformed() {
-    let (config, findings) = converted(
+    let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r}]}]\nplugins:\n\
          - {name: correlation-id, config: {header_name: X-Request-ID}}\n\
          - {name: response-transformer, config: {remove: {headers: [Server, Via]}}}\n\
          - name: request-transformer\n  config: {add: {headers: ['X-Forwarded-Proto:https', 'X-A:1']}, rename: {headers: ['X-B:X-Real-IP']}}",
     );
-    let route = route(&config, "r");
+    let route = find_route(&config, "r");
     assert_eq!(route.response_headers.headers.remove, ["server"]);
     assert!(route.terms.correlation_id.is_none());
     let RouteAction::Forward(forward) = &route.action else {
@@ -348,12 +348,12 @@ fn headers_that_weir_sets_are_not_transformed() {
 
 #[test]
 fn a_routes_transformer_overrides_the_global_one() {
-    let (config, _) = converted(
+    let (config, _) = convert_with_findings(
         "_format_version: '3.0'\nservices:\n- name: s\n  url: http://h\n  routes:\n  - {name: own, paths: [/own]}\n\
          \x20 - {name: partner, paths: [/partner], plugins: [{name: request-transformer, config: {add: {querystring: ['source:partner']}}}]}\n\
          plugins: [{name: request-transformer, config: {add: {headers: ['X-Internal-Token:s3cret']}}}]",
     );
-    let changes = |name: &str| match &route(&config, name).action {
+    let changes = |name: &str| match &find_route(&config, name).action {
         RouteAction::Forward(forward) => (forward.headers.default.len(), forward.query.default.len()),
         other => panic!("{other:?}"),
     };
@@ -370,7 +370,7 @@ fn a_regular_expression_for_each_operation_of_an_api_is_not_too_many() {
         "_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', routes: [{}]}}]",
         routes.join(", ")
     );
-    let conversion = convert("kong.yml", &text, PolicyMapping::Followed);
+    let conversion = convert("kong.yml", &text, SyncPolicyMapping::Followed);
     assert_eq!(conversion.map(|conversion| conversion.findings), Ok(Vec::new()));
 }
 
@@ -384,7 +384,7 @@ proptest! {
         let mut lines: Vec<String> = ALL_FEATURES_YAML.lines().map(str::to_owned).collect();
         let changed = lines[line].split_once(": ").map(|(key, _)| format!("{key}: {}", serde_json::json!(value)));
         lines[line] = changed.unwrap_or(value);
-        if let Ok(conversion) = convert("kong.yml", &lines.join("\n"), PolicyMapping::Followed) {
+        if let Ok(conversion) = convert("kong.yml", &lines.join("\n"), SyncPolicyMapping::Followed) {
             let here = HostInfo { host_name: Some("a".to_owned()), ..HostInfo::default() };
             let run = Config::resolve(conversion.layer, &here).unwrap();
             let yaml = format!("node_id: a\n{}", conversion.yaml);

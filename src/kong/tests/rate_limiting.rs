@@ -4,7 +4,7 @@ use super::*;
 
 /// Converts a file with these `consumers` and two services, of which `api` requires authentication.
 pub(super) fn convert_with_consumers(consumers: &str) -> (Vec<String>, Vec<String>) {
-    let (config, findings) = converted(&format!(
+    let (config, findings) = convert_with_findings(&format!(
         "_format_version: '3.0'\nservices:\n- name: api\n  url: http://h\n  routes: [{{name: a, paths: [/a]}}]\n\
          \x20 plugins: [{{name: key-auth}}, {{name: rate-limiting, config: {{minute: 60}}}}]\n\
          - {{name: open, url: 'http://h', routes: [{{name: b, paths: [/b]}}]}}\n{consumers}"
@@ -62,7 +62,7 @@ fn a_consumers_first_group_by_name_wins() {
 
 #[test]
 fn denial_responses_and_sliding_windows_match_kong() {
-    let (config, findings) = converted(
+    let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\nservices:\n- name: s\n  url: http://h\n  routes: [{name: a, paths: [/a]}]\n\
          \x20 plugins:\n\
          \x20 - {name: rate-limiting, config: {minute: 5, error_code: 503, error_message: later, hide_client_headers: true}}\n\
@@ -111,7 +111,7 @@ fn throttling_becomes_a_queue() {
             2,
         ),
     ] {
-        let (config, findings) = converted(&file(throttling));
+        let (config, findings) = convert_with_findings(&file(throttling));
         let limit = config.limits.rules[0].windows.get(1).map(ToString::to_string);
         assert_eq!(
             (limit.as_deref(), findings.len()),
@@ -124,7 +124,7 @@ fn throttling_becomes_a_queue() {
         ("{enabled: true, retry_times: nan}", "throttling.retry_times"),
         ("{enabled: true, queue_limt: 9}", "`queue_limit`"),
     ] {
-        let found = errors(&file(throttling));
+        let found = conversion_errors(&file(throttling));
         assert!(found.contains(expected), "{found}");
     }
 }
@@ -137,7 +137,7 @@ fn identities_policies_and_windows_match_kong() {
         } else {
             "rate-limiting"
         };
-        let (config, findings) = converted(&format!(
+        let (config, findings) = convert_with_findings(&format!(
             "_format_version: '{version}'\nservices: [{{name: s, url: 'http://h', routes: [{{name: r, paths: [/r]}}]}}]\n\
              consumers: [{{username: ann, id: a, keyauth_credentials: [{{key: k}}]}}]\n\
              plugins: [{{name: key-auth}}, {{name: {kind}, config: {{{config}}}}}]"
@@ -203,7 +203,7 @@ fn identities_policies_and_windows_match_kong() {
 
 #[test]
 fn one_path_of_one_consumer_counts_by_address_and_the_report_says_so() {
-    let (config, findings) = converted(
+    let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r}]}]\nplugins: [{name: key-auth}]\n\
          consumers: [{username: ann, id: a, plugins: [{name: rate-limiting, config: {minute: 5, limit_by: path, path: /x}}]}]",
     );
@@ -224,7 +224,7 @@ fn one_path_of_one_consumer_counts_by_address_and_the_report_says_so() {
 
 #[test]
 fn a_limit_is_for_the_routes_that_have_no_nearer_one() {
-    let (config, _) = converted(
+    let (config, _) = convert_with_findings(
         "_format_version: '3.0'\nservices:\n- name: s\n  url: http://h\n  routes:\n\
          \x20 - {name: a, paths: [/a]}\n  - {name: b, paths: [/b]}\n\
          \x20 - {name: c, paths: [/c], plugins: [{name: rate-limiting, config: {hour: 1}}]}\n\
@@ -261,7 +261,7 @@ fn limits_that_share_a_namespace_are_one_if_they_are_the_same() {
         )
     };
     let services = [service("a", 3), service("b", 3), service("c", 4)].concat();
-    let (config, findings) = converted(&format!("_format_version: '3.0'\nservices:\n{services}"));
+    let (config, findings) = convert_with_findings(&format!("_format_version: '3.0'\nservices:\n{services}"));
     let rules = &config.to_unredacted_json()["rules"];
     assert_eq!(rules[0]["route"], serde_json::json!(["a", "b"]), "{rules:#}");
     assert_eq!(rules[1]["upstream"], "c", "{rules:#}");

@@ -19,14 +19,14 @@ fn environment(pairs: &[(&str, &str)]) -> Environment {
         .collect()
 }
 
-fn sources(kong: &Value) -> [KongFile; 1] {
+fn to_kong_files(kong: &Value) -> [KongFile; 1] {
     [KongFile {
         name: "kong.yml".to_owned(),
         text: kong.to_string(),
     }]
 }
 
-fn resolve(layer: Layer) -> Config {
+fn resolve_config(layer: Layer) -> Config {
     let host = HostInfo {
         host_name: Some("a".to_owned()),
         ..HostInfo::default()
@@ -36,29 +36,32 @@ fn resolve(layer: Layer) -> Config {
 
 /// Returns the configuration that `weir run --kong` would use.
 fn config_from_kong(kong: &Value, environment: &Environment) -> Config {
-    let conversion = convert_all(&sources(kong), PolicyMapping::Followed, &|name| {
+    let conversion = convert_all(&to_kong_files(kong), SyncPolicyMapping::Followed, &|name| {
         environment.get(name).cloned()
     });
-    resolve(conversion.unwrap_or_else(|errors| panic!("{errors}")).layer)
+    resolve_config(conversion.unwrap_or_else(|errors| panic!("{errors}")).layer)
 }
 
 /// Returns the configuration that `weir run --config` would use.
 fn config_from_yaml(yaml: &str, environment: &Environment) -> Config {
     let mut layer = Layer::from_yaml("w.yaml", yaml).unwrap();
     let sources = SecretSources {
-        variable: &|name| environment.get(name).map(Into::into),
-        file: &|path, _| panic!("{} is read by\n{yaml}", path.display()),
+        env_lookup: &|name| environment.get(name).map(Into::into),
+        file_reader: &|path, _| panic!("{} is read by\n{yaml}", path.display()),
     };
     layer.expand_secrets(&["w.yaml"], sources, |_| false);
-    resolve(layer)
+    resolve_config(layer)
 }
 
-fn exported(kong: &Value, environment: &Environment) -> Result<Conversion, ConfigErrors> {
-    export(&sources(kong), &|name| environment.get(name).cloned())
+fn export_with_environment(kong: &Value, environment: &Environment) -> Result<Conversion, ConfigErrors> {
+    export(&to_kong_files(kong), &|name| environment.get(name).cloned())
 }
 
 /// A Kong file with `values` in each setting that Weir expands, and `public` in some that it does not.
-fn kong([header, appended, query, key, password, jwt, health, condition]: [&str; 8], public: &str) -> Value {
+fn kong_json_with_values(
+    [header, appended, query, key, password, jwt, health, condition]: [&str; 8],
+    public: &str,
+) -> Value {
     json!({
         "_format_version": "3.0",
         "upstreams": [{"name": "u", "targets": [{"target": "h:80"}], "healthchecks": {"active": {
@@ -96,7 +99,7 @@ const TRICKY_LITERALS: [&str; 12] = [
 ];
 
 /// Concatenates `parts`. Each is an index into `TRICKY_LITERALS` or, if larger, selects a kind of placeholder for `variable`.
-fn text(parts: &[usize], variable: &str) -> String {
+fn join_literals_and_placeholders(parts: &[usize], variable: &str) -> String {
     let placeholders = [
         format!("{{vault://env/{}}}", variable.to_lowercase().replace('_', "-")),
         format!("${{{{ env \"{variable}\" }}}}"),
@@ -121,14 +124,14 @@ proptest! {
         is_set in any::<bool>(),
     ) {
         let names: [_; 8] = std::array::from_fn(|index| format!("DECK_S{index}"));
-        let texts: [_; 8] = std::array::from_fn(|index| text(&parts[index], &names[index]));
-        let kong = kong(texts.each_ref().map(String::as_str), &text(&public, ""));
+        let texts: [_; 8] = std::array::from_fn(|index| join_literals_and_placeholders(&parts[index], &names[index]));
+        let kong = kong_json_with_values(texts.each_ref().map(String::as_str), &join_literals_and_placeholders(&public, ""));
         let mut secrets: Environment = names.iter().cloned().zip(values).collect();
         secrets.extend(environment(&[("PRIVATE", "hush-private"), ("REDIS", "hush-redis")]));
 
         // The conversion sees other values than the gateway, or none.
         let earlier = secrets.keys().filter(|_| is_set).map(|name| (name.clone(), format!("hush{name}")));
-        let conversion = exported(&kong, &earlier.collect()).unwrap_or_else(|errors| panic!("{errors}"));
+        let conversion = export_with_environment(&kong, &earlier.collect()).unwrap_or_else(|errors| panic!("{errors}"));
         let output = format!("{}{:?}", conversion.yaml, conversion.findings);
         prop_assert!(!output.contains("hush"), "{}", output);
 
@@ -162,7 +165,7 @@ fn references_keep_their_variables_even_if_the_values_are_equal() {
     values[3] = "{vault://env/api-key}";
     values[5] = "$JWT";
     let equal = environment(&[("DECK_A", "same"), ("API_KEY", "same"), ("JWT", "same")]);
-    let conversion = exported(&kong(values, "x"), &equal).unwrap();
+    let conversion = export_with_environment(&kong_json_with_values(values, "x"), &equal).unwrap();
     for reference in [
         "'Bearer ${env:DECK_A}'",
         "'plain:${env:API_KEY}'",
@@ -175,14 +178,14 @@ fn references_keep_their_variables_even_if_the_values_are_equal() {
 
 #[test]
 fn a_variable_that_holds_a_whole_header_is_replaced_by_one_for_its_value() {
-    let mut kong = kong(PLAIN_VALUES, "x");
+    let mut kong = kong_json_with_values(PLAIN_VALUES, "x");
     for (headers, value) in [
         (json!(["{vault://env/auth}"]), "Authorization:Bearer hush"),
         (json!("$AUTH"), "['Authorization:Bearer hush']"),
     ] {
         kong["plugins"][0]["config"]["add"]["headers"] = headers;
         let original = environment(&[("AUTH", value)]);
-        let conversion = exported(&kong, &original).unwrap();
+        let conversion = export_with_environment(&kong, &original).unwrap();
         assert!(!conversion.yaml.contains("hush"), "{}", conversion.yaml);
         assert!(format!("{:?}", conversion.findings).contains("set `AUTH_VALUE`"));
         let derived = environment(&[("AUTH_VALUE", "Bearer hush")]);
@@ -196,31 +199,31 @@ fn a_variable_that_holds_a_whole_header_is_replaced_by_one_for_its_value() {
 #[test]
 fn a_value_that_must_be_written_is_reported_and_that_of_a_vault_is_refused() {
     let set = environment(&[("V", "hush")]);
-    let errors = exported(&kong(PLAIN_VALUES, "{vault://env/v}"), &set)
+    let errors = export_with_environment(&kong_json_with_values(PLAIN_VALUES, "{vault://env/v}"), &set)
         .unwrap_err()
         .to_string();
     assert!(
         errors.contains("vault secret `V`") && !errors.contains("hush"),
         "{errors}"
     );
-    exported(&kong(PLAIN_VALUES, "${V}"), &Environment::new()).unwrap_err();
+    export_with_environment(&kong_json_with_values(PLAIN_VALUES, "${V}"), &Environment::new()).unwrap_err();
 
     let mut with_default = PLAIN_VALUES;
     with_default[5] = "${UNSET:-development}";
     for (kong, written) in [
-        (kong(PLAIN_VALUES, "${V}"), "hush"),
-        (kong(with_default, "x"), "development"),
+        (kong_json_with_values(PLAIN_VALUES, "${V}"), "hush"),
+        (kong_json_with_values(with_default, "x"), "development"),
     ] {
-        let conversion = exported(&kong, &set).unwrap();
+        let conversion = export_with_environment(&kong, &set).unwrap();
         assert!(conversion.yaml.contains(written), "{}", conversion.yaml);
         assert!(format!("{:?}", conversion.findings).contains("is written into the output"));
     }
 }
 
 /// A mock request in which every header, parameter, capture and claim has the value `sent`.
-struct Request;
+struct MockRequest;
 
-impl TemplateContext for Request {
+impl TemplateContext for MockRequest {
     fn header(&self, _: &str) -> Option<Cow<'_, [u8]>> {
         Some(Cow::Borrowed(b"sent"))
     }
@@ -244,10 +247,10 @@ fn only_text_that_kong_evaluates_is_evaluated() {
     ] {
         let mut values = PLAIN_VALUES;
         (values[0], values[5]) = (written, "base64:YQ==");
-        let config = config_from_kong(&kong(values, written), &Environment::new());
+        let config = config_from_kong(&kong_json_with_values(values, written), &Environment::new());
         let route = &config.to_unredacted_json()["routes"][0];
         let template = Template::parse(route["request_headers"]["default"]["x-a"].as_str().unwrap());
-        assert_eq!(template.unwrap().unwrap().work_out(&Request), sent.as_bytes());
+        assert_eq!(template.unwrap().unwrap().work_out(&MockRequest), sent.as_bytes());
         assert_eq!(route["response_headers"]["default"]["x-c"], written);
         // `printf base64:YQ== | base64`
         let literal = TokenKey::of_secret("base64:YmFzZTY0OllRPT0=").unwrap();

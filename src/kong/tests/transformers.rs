@@ -9,7 +9,7 @@ fn convert_with_plugins(plugins: &str) -> (serde_json::Value, Vec<String>) {
         "_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', routes: [{{name: r, paths: ['~/u/(?<id>\\d+)'], \
          strip_path: false, plugins: [{plugins}]}}]}}]"
     );
-    let (config, findings) = converted(&text);
+    let (config, findings) = convert_with_findings(&text);
     (config.to_unredacted_json()["routes"][0].clone(), findings)
 }
 
@@ -35,12 +35,12 @@ fn kong_templates_become_weir_templates() {
 
 #[test]
 fn a_path_template_uses_the_captures_of_each_pattern() {
-    let (config, _) = converted(
+    let (config, _) = convert_with_findings(
         "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r, paths: ['~/v1(?<rest>/a.*)', \
          '~/v2(?<rest>/b.*)'], plugins: [{name: request-transformer, config: {replace: {uri: \"$(uri_captures['rest'])\"}}}]}]}]",
     );
     for (name, expected) in [("r", "/v1(?<rest>/a.*).*"), ("r-2", "/v2(?<rest>/b.*).*")] {
-        let RouteAction::Forward(forward) = &route(&config, name).action else {
+        let RouteAction::Forward(forward) = &find_route(&config, name).action else {
             panic!("{name} is closed")
         };
         let Some(PathChange::Regex(pattern, replacement)) = &forward.path else {

@@ -4,7 +4,7 @@ use weir_config::Layer;
 
 use super::*;
 
-fn file(service: &str, rest: &str) -> String {
+fn kong_yaml_with_service(service: &str, rest: &str) -> String {
     format!("_format_version: '3.0'\nservices: [{{name: s, {service}}}]\n{rest}")
 }
 
@@ -13,7 +13,7 @@ fn a_field_that_kong_does_not_know_is_an_error_with_the_nearest_that_it_knows() 
     let text = "_format_version: '3.0'\nservices:\n- {name: staff, url: 'http://h', plugin: [{name: key-auth}], \
                 routes: [{name: a, path: /a}]}\nplugins: [{name: rate-limiting, routes: [a], config: {minutes: 1}}]\n\
                 service: [{name: x}]\nx-common: &a {b: 1}\n";
-    let found = errors(text);
+    let found = conversion_errors(text);
     for expected in [
         "kong.yml:3:34: services[0].plugin: unknown field `plugin`; did you mean `plugins`?",
         "services[0].routes[0].path: unknown field `path`; did you mean `paths`?",
@@ -41,10 +41,17 @@ fn an_address_is_read_whole_or_not_at_all() {
             Ok("https://[::1]:8443"),
         ),
     ] {
-        let text = file(&format!("{service}, routes: [{{name: r}}]"), "");
+        let text = kong_yaml_with_service(&format!("{service}, routes: [{{name: r}}]"), "");
         match expected {
-            Err(expected) => assert!(errors(&text).contains(expected), "{service}: {}", errors(&text)),
-            Ok(url) => assert_eq!(converted(&text).0.upstreams[0].targets[0].to_string(), url),
+            Err(expected) => assert!(
+                conversion_errors(&text).contains(expected),
+                "{service}: {}",
+                conversion_errors(&text)
+            ),
+            Ok(url) => assert_eq!(
+                convert_with_findings(&text).0.upstreams[0].targets[0].to_string(),
+                url
+            ),
         }
     }
 }
@@ -61,11 +68,11 @@ fn requests_that_a_plugin_answers_do_not_reach_the_placeholder_service() {
         "{name: pre-function, config: {access: ['kong.service.request.set_path(\"/a\")']}}",
         "{name: of-our-own}",
     ] {
-        let (config, findings) = converted(&file(
+        let (config, findings) = convert_with_findings(&kong_yaml_with_service(
             &format!("url: 'http://h', routes: [{{name: r, plugins: [{plugin}]}}]"),
             "",
         ));
-        let RouteAction::Respond(response) = &route(&config, "r").action else {
+        let RouteAction::Respond(response) = &find_route(&config, "r").action else {
             panic!("{plugin} is open")
         };
         assert_eq!(response.status, 503, "{plugin}");
@@ -73,11 +80,11 @@ fn requests_that_a_plugin_answers_do_not_reach_the_placeholder_service() {
     }
     let harmless =
         "{name: post-function, config: {header_filter: ['kong.response.set_header(\"X-A\", \"1\")']}}";
-    let (config, findings) = converted(&file(
+    let (config, findings) = convert_with_findings(&kong_yaml_with_service(
         &format!("url: 'http://h', routes: [{{name: r, plugins: [{harmless}]}}]"),
         "",
     ));
-    assert_eq!(route(&config, "r").upstream(), Some("s"));
+    assert_eq!(find_route(&config, "r").upstream(), Some("s"));
     assert!(
         findings[0].contains("the plugin `post-function` is not supported"),
         "{findings:?}"
@@ -88,11 +95,11 @@ fn requests_that_a_plugin_answers_do_not_reach_the_placeholder_service() {
 fn a_path_template_is_converted_exactly_or_not_at_all() {
     let rewritten = |paths: &str, uri: &str| {
         let plugin = format!("{{name: request-transformer, config: {{replace: {{uri: \"{uri}\"}}}}}}");
-        let (config, _) = converted(&file(
+        let (config, _) = convert_with_findings(&kong_yaml_with_service(
             &format!("url: 'http://h', routes: [{{name: r, paths: [{paths}], plugins: [{plugin}]}}]"),
             "",
         ));
-        match &route(&config, "r").action {
+        match &find_route(&config, "r").action {
             RouteAction::Forward(forward) => match forward.path.as_ref().unwrap() {
                 weir_config::PathChange::Regex(pattern, replacement) => replacement
                     .expand(pattern, "/users/77/basket")
@@ -118,15 +125,15 @@ fn a_path_template_is_converted_exactly_or_not_at_all() {
 
 #[test]
 fn expression_routes_precede_equivalent_list_routes() {
-    let (config, findings) = converted(&file(
+    let (config, findings) = convert_with_findings(&kong_yaml_with_service(
         "url: 'http://h', routes: [{name: all, paths: [/rest/]}, \
          {name: root, expression: 'http.path == \"/rest/\" && http.method == \"GET\"', plugins: [{name: key-auth}]}]",
         "",
     ));
     assert_eq!(findings, [""; 0]);
     let (all, root) = (
-        &route(&config, "all").matches[0],
-        &route(&config, "root").matches[0],
+        &find_route(&config, "all").matches[0],
+        &find_route(&config, "root").matches[0],
     );
     assert!(
         root.priority >= all.priority && root.methods == ["GET"],
@@ -135,7 +142,7 @@ fn expression_routes_precede_equivalent_list_routes() {
     assert!(
         matches!(&root.path, weir_config::PathMatch::Regex(path) if path.matches(b"/rest/") && !path.matches(b"/rest/a"))
     );
-    let found = errors(&file(
+    let found = conversion_errors(&kong_yaml_with_service(
         "url: 'http://h', routes: [{name: r, expression: 'net.src.ip == 1.1.1.1', plugins: [{name: key-auth}]}]",
         "",
     ));
@@ -148,7 +155,7 @@ fn expression_routes_precede_equivalent_list_routes() {
 #[test]
 fn servers_are_healthy_unless_kong_counts_their_status_against_them() {
     let upstream = |checks: &str| {
-        let (config, _) = converted(&file(
+        let (config, _) = convert_with_findings(&kong_yaml_with_service(
             "host: u, routes: [{name: r}]",
             &format!("upstreams: [{{name: u, targets: [{{target: 'a:1'}}], healthchecks: {{{checks}}}}}]"),
         ));
@@ -175,14 +182,14 @@ fn an_export_may_have_thousands_of_routes_and_names_that_end_in_spaces() {
     let routes: String = (0..1_100)
         .map(|at| format!("{{name: r{at}, paths: [/p{at}]}}, "))
         .collect();
-    let (config, _) = converted(&file(
+    let (config, _) = convert_with_findings(&kong_yaml_with_service(
         &format!("url: 'http://h', routes: [{routes}]"),
         "consumer_groups: [{name: 'gold '}]\nconsumers: [{username: ann, id: a, groups: [{name: 'gold '}]}]",
     ));
     assert_eq!(config.routes.len(), 1_100);
     assert_eq!(config.consumers[0].groups, ["gold"]);
     // For `acl`, such a name is another one.
-    let (config, _) = converted(&file(
+    let (config, _) = convert_with_findings(&kong_yaml_with_service(
         "url: 'http://h', routes: [{name: r}], plugins: [{name: key-auth}, {name: acl, config: {allow: [' gold']}}]",
         "consumers: [{username: ann, id: a, acls: [{group: gold}]}]",
     ));
@@ -196,7 +203,7 @@ fn several_files_are_merged_and_must_not_conflict() {
         name: name.to_owned(),
         text: text.to_owned(),
     };
-    let of = |sources: &[KongFile]| convert_all(sources, PolicyMapping::Followed, &|_| None);
+    let of = |sources: &[KongFile]| convert_all(sources, SyncPolicyMapping::Followed, &|_| None);
     let services = source(
         "a.yml",
         "_format_version: '3.0'\nservices: [{name: s, url: 'http://h'}]",
@@ -232,13 +239,13 @@ fn a_field_that_is_given_twice_has_to_say_the_same() {
     let twice = |second: &str| {
         format!("_format_version: '3.0'\n_format_version: '{second}'\nroutes: [{{name: r, paths: [/a]}}]")
     };
-    assert_eq!(converted(&twice("3.0")).0.routes.len(), 1);
-    assert!(errors(&twice("2.1")).contains("kong.yml:2:1: _format_version: duplicate key"));
+    assert_eq!(convert_with_findings(&twice("3.0")).0.routes.len(), 1);
+    assert!(conversion_errors(&twice("2.1")).contains("kong.yml:2:1: _format_version: duplicate key"));
 }
 
 #[test]
 fn a_file_without_a_route_answers_404_before_anybody_is_asked_for_a_key() {
-    let (config, findings) = converted("_format_version: '3.0'\nplugins: [{name: key-auth}]");
+    let (config, findings) = convert_with_findings("_format_version: '3.0'\nplugins: [{name: key-auth}]");
     let [only] = config.routes.as_slice() else {
         panic!("{:?}", config.routes)
     };
@@ -254,11 +261,11 @@ fn a_file_without_a_route_answers_404_before_anybody_is_asked_for_a_key() {
 
 #[test]
 fn a_path_with_braces_is_rejected_with_a_valid_suggestion() {
-    let text = file(
+    let text = kong_yaml_with_service(
         "url: 'http://h', routes: [{name: r, paths: ['/users/{id}/baskets']}]",
         "",
     );
-    let found = errors(&text);
+    let found = conversion_errors(&text);
     assert!(found.contains("use `~/users/(?<id>[^/]+)/baskets`"), "{found}");
 }
 
@@ -266,7 +273,7 @@ fn a_path_with_braces_is_rejected_with_a_valid_suggestion() {
 fn https_only_routes_of_kong_share_one_warning() {
     let kong = "_format_version: '3.0'\nservices:\n- {name: s, url: 'http://h', routes: [\
         {name: a, paths: [/a], protocols: [https]}, {name: b, paths: [/b], protocols: [https]}]}";
-    let converted = crate::convert("kong.yml", kong, crate::PolicyMapping::Followed).unwrap();
+    let converted = crate::convert("kong.yml", kong, crate::SyncPolicyMapping::Followed).unwrap();
     let layer = Layer::from_yaml("w.yaml", &converted.yaml).unwrap();
     let surroundings = HostInfo {
         host_name: Some("a".to_owned()),
@@ -287,9 +294,12 @@ fn an_unknown_size_unit_or_algorithm_is_reported_and_the_file_still_loads() {
             "plugins: [{{name: request-size-limiting, config: {{size_unit: {unit}}}}}]\n\
              upstreams: [{{name: u, algorithm: {algorithm}, targets: [{{target: 'a:1'}}]}}]"
         );
-        converted(&file("host: u, routes: [{name: a, paths: [/a]}]", &rest))
-            .1
-            .join("\n")
+        convert_with_findings(&kong_yaml_with_service(
+            "host: u, routes: [{name: a, paths: [/a]}]",
+            &rest,
+        ))
+        .1
+        .join("\n")
     };
     assert_eq!(findings("megabytes", "round-robin"), "");
     assert_eq!(findings("bytes", "consistent-hashing"), "");
@@ -309,7 +319,10 @@ fn the_largest_weights_keep_their_proportion() {
         u64::MAX,
         u64::MAX / 2
     );
-    let (config, _) = converted(&file("host: u, routes: [{name: a, paths: [/a]}]", &rest));
+    let (config, _) = convert_with_findings(&kong_yaml_with_service(
+        "host: u, routes: [{name: a, paths: [/a]}]",
+        &rest,
+    ));
     let json = config.to_unredacted_json();
     let targets = &json["upstreams"][0]["targets"];
     assert_eq!(targets[0]["weight"], 100, "{targets}");

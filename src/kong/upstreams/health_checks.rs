@@ -3,30 +3,30 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use weir_config::document::{Item, Secret};
+use weir_config::document::{InterpolatedString, Item};
 use weir_config::sanitize_for_message;
 
 use super::options::format_millis;
-use crate::input::{Diagnostics, Encoding, Record};
+use crate::input::{Diagnostics, LiteralEncoding, Record};
 
 /// Kong's default unhealthy statuses for active checks and, below, for passive checks.
 const ACTIVE_FAILURE_STATUSES: [u16; 8] = [404, 429, 500, 501, 502, 503, 504, 505];
 const PASSIVE_FAILURE_STATUSES: [u16; 3] = [429, 500, 503];
 /// The range of final HTTP response statuses.
-const FINAL_STATUSES: std::ops::RangeInclusive<u16> = 200..=599;
+const NON_INFORMATIONAL_STATUSES: std::ops::RangeInclusive<u16> = 200..=599;
 
 /// The keys of Kong's failure thresholds. A value of 0 disables a threshold.
-const THRESHOLD_KEYS: [&str; 3] = ["http_failures", "tcp_failures", "timeouts"];
+const FAILURE_THRESHOLD_KEYS: [&str; 3] = ["http_failures", "tcp_failures", "timeouts"];
 
 /// Converts the health checks of the Kong upstream `record`, and adds them to `item`.
-pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnostics) {
-    let checks = record.record("healthchecks");
-    checks.ignore(&["threshold"]);
-    put_ejection(&checks.record("passive"), item);
-    let active = checks.record("active");
-    let (healthy, unhealthy) = (active.record("healthy"), active.record("unhealthy"));
-    healthy.ignore(&["http_statuses"]);
-    active.ignore(&["concurrency", "https_verify_certificate", "https_sni", "headers"]);
+pub(crate) fn put_health_checks(record: &Record<'_>, item: &mut Item, notes: &Diagnostics) {
+    let checks = record.read_record("healthchecks");
+    checks.ignore_fields(&["threshold"]);
+    put_ejection(&checks.read_record("passive"), item);
+    let active = checks.read_record("active");
+    let (healthy, unhealthy) = (active.read_record("healthy"), active.read_record("unhealthy"));
+    healthy.ignore_fields(&["http_statuses"]);
+    active.ignore_fields(&["concurrency", "https_verify_certificate", "https_sni", "headers"]);
     let interval = |section: &Record<'_>| {
         let seconds = section.parse::<f64>("interval", "number of seconds");
         seconds.filter(|interval| *interval > 0.0)
@@ -38,13 +38,13 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
     notes.substitutions.mark_secret(query);
     let timeout = active.parse::<f64>("timeout", "number of seconds");
     let kind = active.text("type").unwrap_or("http");
-    let successes = threshold(&healthy, &["successes"]).unwrap_or(2);
-    let failures = threshold(&unhealthy, &THRESHOLD_KEYS);
-    let checks_statuses = threshold(&unhealthy, &["http_failures"]).is_some() && kind != "tcp";
-    let failed = statuses(&unhealthy, &ACTIVE_FAILURE_STATUSES);
+    let successes = lowest_nonzero_threshold(&healthy, &["successes"]).unwrap_or(2);
+    let failures = lowest_nonzero_threshold(&unhealthy, &FAILURE_THRESHOLD_KEYS);
+    let checks_statuses = lowest_nonzero_threshold(&unhealthy, &["http_failures"]).is_some() && kind != "tcp";
+    let failed = failure_statuses(&unhealthy, &ACTIVE_FAILURE_STATUSES);
     [&healthy, &unhealthy, &active, &checks]
         .iter()
-        .for_each(|record| record.reject_unknown());
+        .for_each(|record| record.reject_unknown_fields());
     // Without a failure threshold, a check never marks a server unhealthy.
     let Some((interval, failures)) = shortest.zip(failures) else {
         return;
@@ -55,29 +55,30 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
         active.warn("type", "TCP health checks are not supported", instead);
     }
     let mut health = Item::section(&active.location.origin);
-    let target = Secret::literal(path).concat(notes.substitutions.secret(query, Encoding::Plain));
-    health.put("path", Item::secret(&active.location.origin, target));
+    let target =
+        InterpolatedString::literal(path).concat(notes.substitutions.secret(query, LiteralEncoding::Plain));
+    health.put("path", Item::interpolated(&active.location.origin, target));
     health.set("interval", format_seconds(interval));
     let timeout = timeout.filter(|timeout| !timeout.is_nan()).unwrap_or(1.0);
     health.set("timeout", format_seconds(timeout));
     health.set("healthy_after", successes.clamp(1, 100));
     health.set("unhealthy_after", failures.clamp(1, 100));
     let failed = if checks_statuses { failed } else { BTreeSet::new() };
-    let healthy_statuses = Item::texts(&active.location.origin, healthy_ranges(&failed));
+    let healthy_statuses = Item::texts(&active.location.origin, healthy_status_ranges(&failed));
     health.put("statuses", healthy_statuses);
     item.put("health", health);
 }
 
 /// Converts passive checks to `ejection`. Kong ejects a server only if they are configured, and until an active check passes.
 fn put_ejection(passive: &Record<'_>, item: &mut Item) {
-    let (healthy, unhealthy) = (passive.record("healthy"), passive.record("unhealthy"));
-    healthy.ignore(&["http_statuses", "successes"]);
-    let failures = threshold(&unhealthy, &THRESHOLD_KEYS).unwrap_or(0);
-    let statuses = statuses(&unhealthy, &PASSIVE_FAILURE_STATUSES);
-    passive.ignore(&["type"]);
+    let (healthy, unhealthy) = (passive.read_record("healthy"), passive.read_record("unhealthy"));
+    healthy.ignore_fields(&["http_statuses", "successes"]);
+    let failures = lowest_nonzero_threshold(&unhealthy, &FAILURE_THRESHOLD_KEYS).unwrap_or(0);
+    let statuses = failure_statuses(&unhealthy, &PASSIVE_FAILURE_STATUSES);
+    passive.ignore_fields(&["type"]);
     [&healthy, &unhealthy, passive]
         .iter()
-        .for_each(|record| record.reject_unknown());
+        .for_each(|record| record.reject_unknown_fields());
     let mut ejection = Item::section(&passive.location.origin);
     ejection.set("failures", failures);
     // Other statuses are client errors, for which Weir does not eject a server.
@@ -90,9 +91,9 @@ fn put_ejection(passive: &Record<'_>, item: &mut Item) {
 }
 
 /// Returns the `http_statuses` of `unhealthy`, or `default` if the key is absent.
-fn statuses(unhealthy: &Record<'_>, default: &[u16]) -> BTreeSet<u16> {
-    if !unhealthy.has("http_statuses") {
-        unhealthy.ignore(&["http_statuses"]);
+fn failure_statuses(unhealthy: &Record<'_>, default: &[u16]) -> BTreeSet<u16> {
+    if !unhealthy.has_field("http_statuses") {
+        unhealthy.ignore_fields(&["http_statuses"]);
         return default.iter().copied().collect();
     }
     let texts = unhealthy.texts("http_statuses").into_iter();
@@ -100,11 +101,11 @@ fn statuses(unhealthy: &Record<'_>, default: &[u16]) -> BTreeSet<u16> {
 }
 
 /// Returns all statuses except `failed`, as ranges. A status that Kong does not count as a failure is healthy.
-fn healthy_ranges(failed: &BTreeSet<u16>) -> Vec<String> {
+fn healthy_status_ranges(failed: &BTreeSet<u16>) -> Vec<String> {
     let mut ranges = Vec::new();
-    let mut first = *FINAL_STATUSES.start();
-    let ends = failed.range(FINAL_STATUSES).copied();
-    for end in ends.chain([FINAL_STATUSES.end() + 1]) {
+    let mut first = *NON_INFORMATIONAL_STATUSES.start();
+    let ends = failed.range(NON_INFORMATIONAL_STATUSES).copied();
+    for end in ends.chain([NON_INFORMATIONAL_STATUSES.end() + 1]) {
         match end - first {
             0 => {}
             1 => ranges.push(first.to_string()),
@@ -116,7 +117,7 @@ fn healthy_ranges(failed: &BTreeSet<u16>) -> Vec<String> {
 }
 
 /// Returns the smallest threshold under `keys`, ignoring 0, which disables a threshold.
-fn threshold(record: &Record<'_>, keys: &[&'static str]) -> Option<u64> {
+fn lowest_nonzero_threshold(record: &Record<'_>, keys: &[&'static str]) -> Option<u64> {
     let numbers = keys.iter().filter_map(|key| record.parse::<u64>(key, "integer"));
     numbers.filter(|number| *number > 0).min()
 }
@@ -132,7 +133,7 @@ mod tests {
 
     #[test]
     fn a_check_passes_unless_its_status_counts_against_the_server() {
-        let of = |failed: &[u16]| healthy_ranges(&failed.iter().copied().collect());
+        let of = |failed: &[u16]| healthy_status_ranges(&failed.iter().copied().collect());
         assert_eq!(
             of(&ACTIVE_FAILURE_STATUSES),
             ["200-403", "405-428", "430-499", "506-599"]

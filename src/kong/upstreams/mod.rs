@@ -8,4 +8,4 @@ mod health_checks;
 mod options;
 mod services;
 
-pub(crate) use services::{ServiceTarget, services};
+pub(crate) use services::{ServiceTarget, convert_services};

@@ -9,9 +9,9 @@ use crate::input::{Diagnostics, Record};
 const DEFAULT_TIMEOUT_MS: u64 = 60_000;
 
 /// Weir's maximum connect timeout, in milliseconds.
-const CONNECT_TIMEOUT_MAX: u64 = 300_000;
+const CONNECT_TIMEOUT_MS_MAX: u64 = 300_000;
 
-const READ_TIMEOUT_MAX: u64 = 3_600_000;
+const READ_TIMEOUT_MS_MAX: u64 = 3_600_000;
 
 const TRIES_MAX: u64 = 10;
 
@@ -26,8 +26,8 @@ pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Diagnos
         }
         millis.clamp(1, max)
     };
-    let connect = read("connect_timeout", CONNECT_TIMEOUT_MAX);
-    let response = read("read_timeout", READ_TIMEOUT_MAX);
+    let connect = read("connect_timeout", CONNECT_TIMEOUT_MS_MAX);
+    let response = read("read_timeout", READ_TIMEOUT_MS_MAX);
     item.set("connect_timeout", format_millis(connect));
     if response != DEFAULT_TIMEOUT_MS {
         item.set("response_timeout", format_millis(response));
@@ -69,7 +69,7 @@ pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Diagnostics)
         let instead = "no client certificate is sent, configure mTLS in `upstreams[].tls`";
         record.warn("client_certificate", "certificates are not converted", instead);
     }
-    match record.optional_flag("tls_verify") {
+    match record.read_optional_flag("tls_verify") {
         Some(true) => {}
         Some(false) => {
             let mut tls = Item::section(&record.location.origin);
@@ -86,7 +86,7 @@ pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Diagnostics)
 }
 
 /// Converts `algorithm` and `hash_on`. Least connections takes precedence over hashing, and hashing over round robin.
-pub(super) fn put_balance(record: &Record<'_>, item: &mut Item) {
+pub(super) fn put_load_balancing(record: &Record<'_>, item: &mut Item) {
     let algorithm = record.text("algorithm").unwrap_or("round-robin");
     match algorithm {
         "least-connections" => return item.set("balance", "least_request"),

@@ -3,8 +3,8 @@
 use weir_config::document::Item;
 use weir_config::sanitize_for_message;
 
-use super::health_checks::put_health;
-use super::options::{put_balance, put_retries, put_timeouts, put_tls};
+use super::health_checks::put_health_checks;
+use super::options::{put_load_balancing, put_retries, put_timeouts, put_tls};
 use crate::input::{Diagnostics, Record};
 use crate::model::{Entity, Model};
 use crate::names::UniqueNames;
@@ -45,17 +45,17 @@ impl ServiceTarget {
 }
 
 /// Converts each service of `model`, in order.
-pub(crate) fn services(model: &Model<'_>, notes: &Diagnostics) -> Vec<ServiceTarget> {
+pub(crate) fn convert_services(model: &Model<'_>, notes: &Diagnostics) -> Vec<ServiceTarget> {
     let names = &mut UniqueNames::default();
     let read = |service: &Entity<'_>| {
         let record = &service.record;
-        if !record.flag("enabled", true) {
+        if !record.read_flag("enabled", true) {
             let problem = "the service is disabled";
             let instead = "its routes are skipped, as in Kong";
             record.warn("enabled", problem, instead);
             return ServiceTarget::Disabled;
         }
-        let upstream = upstream(model, service, names, notes);
+        let upstream = convert_to_upstream(model, service, names, notes);
         upstream.map_or(ServiceTarget::Unavailable, ServiceTarget::Available)
     };
     model.services.iter().map(read).collect()
@@ -70,24 +70,24 @@ struct ServiceUrl<'a> {
 }
 
 /// Converts `service` to an upstream. Returns `None` if it has no usable protocol, address or target.
-fn upstream(
+fn convert_to_upstream(
     model: &Model<'_>,
     service: &Entity<'_>,
     names: &mut UniqueNames,
     notes: &Diagnostics,
 ) -> Option<Upstream> {
     let record = &service.record;
-    let protocol = protocol(record, notes)?;
-    let address = address(record, protocol, notes)?;
+    let protocol = read_protocol(record, notes)?;
+    let address = read_service_url(record, protocol, notes)?;
     let balanced = model.upstreams.iter().position(|one| one.name == address.host);
     let targets = match balanced {
-        Some(upstream) => targets(model, upstream, &address, notes)?,
+        Some(upstream) => weighted_target_urls(model, upstream, &address, notes)?,
         None => {
             let port = address.port.map_or(String::new(), |port| format!(":{port}"));
-            vec![(url(&address, &format!("{}{port}", address.host)), 1)]
+            vec![(format_url(&address, &format!("{}{port}", address.host)), 1)]
         }
     };
-    let name = names.unique(service.name);
+    let name = names.allocate(service.name);
     let mut item = Item::section(&record.location.origin);
     item.set("name", &name);
     let origin = &record.location.origin;
@@ -113,8 +113,8 @@ fn upstream(
     }
     let host = balanced.and_then(|upstream| {
         let upstream = &model.upstreams[upstream].record;
-        put_balance(upstream, &mut item);
-        put_health(upstream, &mut item, notes);
+        put_load_balancing(upstream, &mut item);
+        put_health_checks(upstream, &mut item, notes);
         upstream.text("host_header").map(str::to_owned)
     });
     Some(Upstream {
@@ -125,7 +125,7 @@ fn upstream(
     })
 }
 
-fn protocol<'a>(record: &Record<'a>, notes: &Diagnostics) -> Option<&'a str> {
+fn read_protocol<'a>(record: &Record<'a>, notes: &Diagnostics) -> Option<&'a str> {
     let url_parts = record.text("url").and_then(|url| url.split_once("://"));
     let scheme = url_parts.map(|(scheme, _)| scheme);
     let protocol = record.text("protocol").or(scheme).unwrap_or("http");
@@ -138,7 +138,7 @@ fn protocol<'a>(record: &Record<'a>, notes: &Diagnostics) -> Option<&'a str> {
 }
 
 /// Reads a service's address from `url`, or else from `host`, `port` and `path`.
-fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Option<ServiceUrl<'a>> {
+fn read_service_url<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Option<ServiceUrl<'a>> {
     let scheme = match protocol {
         "https" | "grpcs" | "wss" => "https",
         _ => "http",
@@ -208,7 +208,7 @@ fn parse_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str) -> Ser
 }
 
 /// Returns the URL of `authority` with the scheme and path of the service.
-fn url(address: &ServiceUrl<'_>, authority: &str) -> String {
+fn format_url(address: &ServiceUrl<'_>, authority: &str) -> String {
     let path = address.path.trim_end_matches('/');
     let has_trailing_slash = !path.is_empty() && path != address.path;
     let slash = if has_trailing_slash { "/" } else { "" };
@@ -217,7 +217,7 @@ fn url(address: &ServiceUrl<'_>, authority: &str) -> String {
 
 /// Returns the URLs and weights (1 to 100) of the targets of the Kong upstream with index `upstream`, or `None` if none has a
 /// positive weight.
-fn targets(
+fn weighted_target_urls(
     model: &Model<'_>,
     upstream: usize,
     address: &ServiceUrl<'_>,
@@ -241,7 +241,7 @@ fn targets(
             format!("{target}:{DEFAULT_TARGET_PORT}")
         };
         if weight > 0 {
-            targets.push((url(address, &authority), weight));
+            targets.push((format_url(address, &authority), weight));
         }
     }
     if targets.is_empty() {

@@ -51,7 +51,7 @@ fn referenced_ports(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
         let mirrors = filters.iter().filter_map(|filter| filter.request_mirror.as_ref());
         let mirrors = mirrors.map(|mirror| &mirror.backend_ref);
         for reference in backends.iter().chain(mirrors) {
-            let ports = referenced.entry(reference.backend.target(namespace));
+            let ports = referenced.entry(reference.backend.target_name(namespace));
             ports.or_default().extend(reference.port);
         }
     };
@@ -67,7 +67,7 @@ fn referenced_ports(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
             want(&route.name.namespace, &rule.backend_refs, &rule.filters);
         }
     }
-    for (service, port) in ingress_ports::backends(objects, notes) {
+    for (service, port) in ingress_ports::ingress_service_ports(objects, notes) {
         referenced.entry(service).or_default().insert(port);
     }
     referenced

@@ -7,7 +7,7 @@ use crate::resources::spec::ingress::{IngressService, IngressSpec};
 use crate::resources::{Kind, Name, Objects};
 
 /// Returns the Service ports that the Ingresses in `objects` reference.
-pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name, u16)> {
+pub(crate) fn ingress_service_ports(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name, u16)> {
     let mut backends = Vec::new();
     for ingress in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
         let namespace = &ingress.name.namespace;

@@ -12,7 +12,7 @@ use super::timeouts::{DEFAULT_TIMEOUT, TIMEOUT_MAX};
 use super::tls_policy::BackendTls;
 use crate::document::section_of;
 use crate::resources::{
-    CertificateLoader, Kind, Name, Problem, Reference, prefixed_annotations, split_list, unsupported,
+    CertificateLoader, Kind, Name, ObjectReference, Problem, prefixed_annotations, split_list, unsupported,
 };
 
 pub(crate) const ANNOTATION_PREFIX: &str = "konghq.com/";
@@ -29,7 +29,7 @@ pub(crate) struct ServiceSettings {
     pub(crate) tls: Option<BackendTls>,
     /// The prefix for every request path, without a trailing slash.
     pub(crate) path_prefix: String,
-    pub(crate) host: Option<String>,
+    pub(crate) host_header: Option<String>,
     connect_timeout_ms: Option<u64>,
     read_timeout_ms: Option<u64>,
     retries: Option<u64>,
@@ -47,7 +47,7 @@ impl ServiceSettings {
         let kong = prefixed_annotations(annotations, ANNOTATION_PREFIX);
         let mut settings = Self::default();
         for (key, value) in &kong {
-            settings.apply(key, value);
+            settings.apply_annotation(key, value);
         }
         let protocol = kong
             .get("protocol")
@@ -66,10 +66,10 @@ impl ServiceSettings {
         Ok((settings != Self::default()).then(|| Box::new(settings)))
     }
 
-    fn apply(&mut self, key: &str, value: &str) {
+    fn apply_annotation(&mut self, key: &str, value: &str) {
         match key {
             "path" if value.starts_with('/') => value.trim_end_matches('/').clone_into(&mut self.path_prefix),
-            "host-header" => self.host = Some(value.to_owned()),
+            "host-header" => self.host_header = Some(value.to_owned()),
             "connect-timeout" => {
                 self.connect_timeout_ms = self.parse_number(key, value, 1, CONNECT_TIMEOUT_MS_MAX);
             }
@@ -167,12 +167,12 @@ fn tls(
         host.clone_into(&mut tls.server_name);
     }
     for (key, kind, name) in certificate_refs(annotations) {
-        let reference = Reference::named(name);
-        let target = reference.target(&service.namespace);
+        let reference = ObjectReference::named(name);
+        let target = reference.target_name(&service.namespace);
         let invalid =
             |problem: Problem| unsupported(format!("`{key}` of Service `{service}`: {}", problem.message));
         if key == CLIENT_CERT_ANNOTATION {
-            tls.client_cert = Some(keychain.named_certificate(&target).map_err(invalid)?);
+            tls.client_cert = Some(keychain.load_from_secret(&target).map_err(invalid)?);
         } else if !tls.is_insecure {
             let pem = match kind {
                 Kind::Secret => keychain.kong_ca_certificates(&target),

@@ -18,7 +18,7 @@ mod upstream;
 
 pub use endpoints::endpoints_with;
 pub(crate) use ingress_ports::{nginx_port, service_port};
-pub(crate) use resolver::Resolver;
+pub(crate) use resolver::BackendResolver;
 pub(crate) use timeouts::{DEFAULT_TIMEOUT, timeout_item};
 pub(crate) use tls_policy::{BackendTls, TlsPolicies, TlsPolicy, is_service};
 pub(crate) use upstream::{Upstream, UpstreamOptions, parse_target, service_key};

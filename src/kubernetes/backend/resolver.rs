@@ -11,7 +11,7 @@ use crate::resources::{CertificateLoader, Hostname, Kind, Name, Problem};
 
 /// Resolves the backend references of routes.
 #[derive(Clone, Copy)]
-pub(crate) struct Resolver<'o> {
+pub(crate) struct BackendResolver<'o> {
     pub(crate) keychain: CertificateLoader<'o>,
     pub(crate) tls_policies: &'o TlsPolicies<'o>,
     pub(crate) allows_external_names: bool,
@@ -21,14 +21,14 @@ pub(crate) struct Resolver<'o> {
     pub(crate) ignores_protocol_hints: bool,
 }
 
-impl Resolver<'_> {
+impl BackendResolver<'_> {
     /// Resolves the backend `reference` of a route of the kind `from` in `namespace`.
-    pub(crate) fn upstream(
+    pub(crate) fn resolve_upstream(
         self,
         reference: &BackendRef,
         (from, namespace): (Kind, &str),
     ) -> Result<Upstream, Problem> {
-        let name = reference.backend.target(namespace);
+        let name = reference.backend.target_name(namespace);
         let kind = reference.backend.kind.as_deref().unwrap_or("Service");
         if !reference.backend.group.is_empty() || kind != "Service" {
             let group = &reference.backend.group;

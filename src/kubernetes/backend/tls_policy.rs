@@ -6,7 +6,7 @@ use weir_config::Origin;
 use weir_config::document::Item;
 
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
-use crate::resources::{Certificate, CertificateLoader, Hostname, Kind, Name, Object, Problem};
+use crate::resources::{Certificate, CertificateLoader, Hostname, Kind, Name, ParsedObject, Problem};
 
 /// The TLS settings for connections to a backend.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,7 +52,7 @@ impl BackendTls {
             item.set("ca_file", ca_bundle);
         }
         if let Some(client) = &self.client_cert {
-            item.set("certificate", &client.cert);
+            item.set("certificate", &client.chain_pem);
             item.set("key", &client.key);
         }
         if self.is_insecure {
@@ -70,7 +70,7 @@ pub(crate) struct TlsPolicies<'o> {
 }
 
 pub(crate) struct TlsPolicy<'o> {
-    pub(crate) object: Object<'o, BackendTlsPolicySpec>,
+    pub(crate) object: ParsedObject<'o, BackendTlsPolicySpec>,
     tls: Result<BackendTls, Problem>,
     /// The problem with a reference that cannot be resolved.
     pub(crate) unresolved_ref: Option<Problem>,
@@ -145,7 +145,7 @@ pub(crate) fn is_service(target: &PolicyTarget) -> bool {
 }
 
 fn backend_tls(
-    object: &Object<'_, BackendTlsPolicySpec>,
+    object: &ParsedObject<'_, BackendTlsPolicySpec>,
     keychain: CertificateLoader<'_>,
     unresolved: &mut Option<Problem>,
 ) -> Result<BackendTls, Problem> {

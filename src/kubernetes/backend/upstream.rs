@@ -32,7 +32,7 @@ pub(crate) struct UpstreamOptions {
     /// The key of `balance: hash:KEY`.
     pub(crate) hash_by: Option<String>,
     /// The Gateway whose client certificate is presented. Gateways must not share such connections.
-    pub(crate) gateway: Option<Name>,
+    pub(crate) client_cert_gateway: Option<Name>,
 }
 
 impl UpstreamOptions {
@@ -46,7 +46,7 @@ impl UpstreamOptions {
             self.hash_by
                 .as_ref()
                 .map(|key| format!("_hash-{}", key.replace(':', "-"))),
-            self.gateway
+            self.client_cert_gateway
                 .as_ref()
                 .map(|gateway| format!("_{}", with_hash("client", &gateway.to_string()))),
         ];
@@ -86,7 +86,7 @@ impl Upstream {
         if self.tls.as_ref() == Some(&tls) {
             return;
         }
-        let client = tls.client_cert.as_ref().map(|client| &client.cert);
+        let client = tls.client_cert.as_ref().map(|client| &client.chain_pem);
         self.options.tls_label = Some(match tls == BackendTls::insecure(&self.service) {
             true => "tls".to_owned(),
             false => with_hash(
@@ -106,7 +106,7 @@ impl Upstream {
     pub(crate) fn set_client_cert(&mut self, certificate: &Certificate, gateway: &Name) {
         if let Some(tls) = self.tls.as_mut().filter(|tls| tls.client_cert.is_none()) {
             tls.client_cert = Some(certificate.clone());
-            self.options.gateway = Some(gateway.clone());
+            self.options.client_cert_gateway = Some(gateway.clone());
         }
     }
 

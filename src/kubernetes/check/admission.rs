@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use crate::resources::{Kind, Name, array_items, has_name_characters};
+use crate::resources::{Kind, Name, array_items, has_only_name_characters};
 
 /// Returns the first reason for which the API server would reject `object`.
 pub(crate) fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), String> {
-    if !has_name_characters(&name.name) || !has_name_characters(&name.namespace) {
+    if !has_only_name_characters(&name.name) || !has_only_name_characters(&name.namespace) {
         return Err("names and namespaces can only have lowercase letters, digits, `-` and `.`".to_owned());
     }
     let annotations = object["metadata"]["annotations"].as_object();

@@ -11,8 +11,8 @@ use crate::options::{CLASS_ANNOTATION, KONG_CONTROLLER, Options};
 use crate::resources::{Kind, Name, Objects, WEIR_GROUP};
 
 /// Adds the classes that objects name but the input lacks, and returns a sentence for each one that is a guess.
-pub(crate) fn add_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
-    let mut assumptions = adopt_chart_classes(objects, options);
+pub(crate) fn add_missing_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
+    let mut assumptions = take_over_chart_classes(objects, options);
     let has_classes = objects.iter(Kind::IngressClass).next().is_some();
     let used = |kind, class: fn(&Value) -> Option<&str>| -> BTreeSet<Option<String>> {
         let all = objects.iter(kind);
@@ -59,7 +59,7 @@ pub(crate) fn add_classes(objects: &mut Objects, options: &Options) -> Vec<Strin
 
 /// Adopts the classes of all releases of Weir's Helm chart, each of which has its own controller name, unless the configuration
 /// sets a name. Returns the assumptions made.
-fn adopt_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
+fn take_over_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
     let mut assumptions = Vec::new();
     if options.controller != Options::default().controller {
         return assumptions;

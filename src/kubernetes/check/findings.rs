@@ -9,7 +9,7 @@ use crate::report::ADVISORY_REASON;
 use crate::resources::{Kind, Name, ObjectKey, Objects, parse_error_prefix};
 use crate::translate::{RouteOutcomes, Translation};
 
-const NO_REQUESTS_MESSAGE: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
+const UNREACHABLE_ROUTE_MESSAGE: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
 
 /// The translation's result by object.
 #[derive(Default)]
@@ -17,9 +17,9 @@ pub(super) struct Findings<'a> {
     problems: BTreeMap<(Kind, &'a Name), Vec<&'a str>>,
     advice: BTreeMap<(Kind, &'a Name), Vec<&'a str>>,
     /// The objects with a status from Weir.
-    accepted: BTreeSet<(Kind, &'a Name)>,
+    objects_with_status: BTreeSet<(Kind, &'a Name)>,
     /// The Ingresses of Weir's classes.
-    ingresses: BTreeMap<&'a Name, IngressReview>,
+    ingress_reviews: BTreeMap<&'a Name, IngressReview>,
     route_outcomes: RouteOutcomes,
     /// The translation's notes that are not yet attributed to an object.
     pub(super) notes: BTreeSet<&'a str>,
@@ -33,8 +33,8 @@ impl<'a> Findings<'a> {
     ) -> Self {
         let mut findings = Self {
             route_outcomes: outcomes,
-            ingresses,
-            accepted: translation
+            ingress_reviews: ingresses,
+            objects_with_status: translation
                 .statuses
                 .iter()
                 .map(|one| (one.kind, &one.name))
@@ -51,7 +51,7 @@ impl<'a> Findings<'a> {
                 .or_default()
                 .push(&event.message);
         }
-        for gap in &translation.unenforced {
+        for gap in &translation.unenforced_objects {
             // Events usually report the same problems.
             let problems = findings.problems.entry((gap.kind, &gap.name));
             problems.or_insert_with(|| vec![&gap.message]);
@@ -60,7 +60,7 @@ impl<'a> Findings<'a> {
     }
 
     /// Returns the result for one object, or `None` for a supporting object, such as a Secret, that has no problem.
-    pub(super) fn evaluate(
+    pub(super) fn check_object(
         &mut self,
         key: &ObjectKey,
         source: &str,
@@ -72,9 +72,9 @@ impl<'a> Findings<'a> {
             list.map(|text| (*text).to_owned()).collect()
         };
         let (mut reasons, mut notes) = (texts(&self.problems), texts(&self.advice));
-        let ingress = self.ingresses.get(name).filter(|_| kind == Kind::Ingress);
-        let needs_routes =
-            matches!(kind, Kind::HttpRoute | Kind::GrpcRoute) || ingress.is_some_and(|one| one.needs_routes);
+        let ingress = self.ingress_reviews.get(name).filter(|_| kind == Kind::Ingress);
+        let needs_routes = matches!(kind, Kind::HttpRoute | Kind::GrpcRoute)
+            || ingress.is_some_and(|one| one.should_produce_routes);
         let differences = ingress.iter().flat_map(|one| &one.nginx_differences);
         let differences = differences.map(|text| (*text).to_owned()).collect();
         let mut shadowed = ingress.map(|one| one.shadowed_paths.clone()).unwrap_or_default();
@@ -87,21 +87,21 @@ impl<'a> Findings<'a> {
         } else if let Some((result, reason)) = self.skip_reason(key, objects) {
             reasons.push(reason);
             result
-        } else if outcome.has_errors {
+        } else if outcome.responds_with_server_error {
             let mut causes = outcome.error_causes;
             causes.retain(|cause| !reasons.contains(cause));
             reasons.extend(causes);
             CheckResult::Closed
-        } else if needs_routes && !outcome.has_routes {
+        } else if needs_routes && !outcome.has_proxy_routes {
             reasons.append(&mut shadowed);
             if outcome.is_accepted {
-                reasons.push(NO_REQUESTS_MESSAGE.to_owned());
+                reasons.push(UNREACHABLE_ROUTE_MESSAGE.to_owned());
             } else if reasons.is_empty() {
                 reasons.push("it has no rule that can be served; see the warnings".to_owned());
             }
             CheckResult::Closed
         } else if reasons.is_empty() {
-            is_reported(kind).then_some(CheckResult::Working)?
+            is_always_reported(kind).then_some(CheckResult::Working)?
         } else {
             CheckResult::Different
         };
@@ -127,9 +127,9 @@ impl<'a> Findings<'a> {
     /// The result and the reason for an object that Weir does not adopt.
     fn skip_reason(&self, (kind, name): &ObjectKey, objects: &Objects) -> Option<(CheckResult, String)> {
         let reason = match kind {
-            Kind::Ingress if self.ingresses.contains_key(name) => return None,
-            Kind::Ingress => return Some(unadopted_ingress(&objects.get(*kind, name)?.to_value())),
-            _ if self.accepted.contains(&(*kind, name)) => return None,
+            Kind::Ingress if self.ingress_reviews.contains_key(name) => return None,
+            Kind::Ingress => return Some(unmanaged_ingress_result(&objects.get(*kind, name)?.to_value())),
+            _ if self.objects_with_status.contains(&(*kind, name)) => return None,
             Kind::Gateway => "its GatewayClass is not Weir's, or is not in the input",
             Kind::HttpRoute | Kind::GrpcRoute | Kind::ListenerSet => {
                 "its Gateway is not Weir's, or is not in the input"
@@ -142,7 +142,7 @@ impl<'a> Findings<'a> {
 
 /// Returns the result and reason for an Ingress that Weir does not adopt. One that seems to be written for ingress-nginx counts
 /// as closed, because it would lose its controller.
-fn unadopted_ingress(ingress: &serde_json::Value) -> (CheckResult, String) {
+fn unmanaged_ingress_result(ingress: &serde_json::Value) -> (CheckResult, String) {
     let annotations = ingress["metadata"]["annotations"].as_object();
     let mut annotations = annotations.into_iter().flatten();
     let has_annotations = annotations.any(|(key, _)| key.starts_with(NGINX_PREFIX));
@@ -163,7 +163,7 @@ fn unadopted_ingress(ingress: &serde_json::Value) -> (CheckResult, String) {
 }
 
 /// Whether objects of this kind are listed even without a problem.
-fn is_reported(kind: Kind) -> bool {
+fn is_always_reported(kind: Kind) -> bool {
     !matches!(
         kind,
         Kind::ConfigMap

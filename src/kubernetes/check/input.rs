@@ -36,7 +36,7 @@ pub(crate) struct Document {
 
 /// The content of one file.
 #[derive(Default)]
-pub(crate) struct Input {
+pub(crate) struct ManifestFile {
     pub(crate) documents: Vec<Document>,
     /// The number of Kubernetes objects of any kind in the file.
     pub(crate) object_count: usize,
@@ -46,8 +46,8 @@ pub(crate) struct Input {
 }
 
 /// Reads the objects in `text`. An invalid YAML document or an object without a name does not affect the others.
-pub(crate) fn read(text: &str) -> Input {
-    let mut input = Input::default();
+pub(crate) fn read_manifest_file(text: &str) -> ManifestFile {
+    let mut input = ManifestFile::default();
     if text.len() > MANIFEST_BYTES_MAX {
         input.errors.push(format!(
             "larger than {} MiB; check one namespace at a time",
@@ -57,7 +57,7 @@ pub(crate) fn read(text: &str) -> Input {
     }
     for parsed in parse(text) {
         match parsed {
-            Ok(parsed) => input.add(parsed),
+            Ok(parsed) => input.add_document(parsed),
             Err(error) => input.errors.push(error),
         }
         if input.errors.len() > ERRORS_MAX {
@@ -71,15 +71,15 @@ pub(crate) fn read(text: &str) -> Input {
     input
 }
 
-impl Input {
-    fn add(&mut self, parsed: ParsedDocument) {
+impl ManifestFile {
+    fn add_document(&mut self, parsed: ParsedDocument) {
         let mut objects = Vec::new();
         flatten(parsed.values.into(), None, &mut objects);
         self.object_count += objects.len();
         // The items of a list have no known lines.
         let mut subject = (objects.len() == 1).then(String::new);
         for object in objects {
-            match (read_document(object), parsed.line) {
+            match (read_document(object), parsed.first_line) {
                 (Ok(None), _) => {}
                 (Ok(Some(document)), _) => {
                     subject = subject.map(|_| format!("{} {}: ", document.kind, document.name));
@@ -129,11 +129,11 @@ fn read_document(mut object: Value) -> Result<Option<Document>, String> {
     let is_removed = kind == "Ingress" && (group == "extensions" || version == "networking.k8s.io/v1beta1");
     // Other projects use some of these names in their own groups.
     let known = known.filter(|known| known.resource().group == group || is_removed || version.is_empty());
-    if known.is_none() && !UNSUPPORTED_KINDS.contains(&&*kind) && !is_misspelled(&kind) {
+    if known.is_none() && !UNSUPPORTED_KINDS.contains(&&*kind) && !is_misspelled_kind(&kind) {
         return Ok(None);
     }
-    empty_null_strings(object.pointer_mut("/metadata/annotations"));
-    empty_null_strings(object.get_mut("data").filter(|_| kind == "ConfigMap"));
+    replace_nulls_with_empty(object.pointer_mut("/metadata/annotations"));
+    replace_nulls_with_empty(object.get_mut("data").filter(|_| kind == "ConfigMap"));
     remove_nulls(&mut object);
     let text = |key: &str| object["metadata"][key].as_str().filter(|text| !text.is_empty());
     let name = text("name").or(text("generateName"));
@@ -153,7 +153,7 @@ fn read_document(mut object: Value) -> Result<Option<Document>, String> {
 }
 
 /// Whether no API server could have `kind`, so that it may be a typo for a kind that Weir reads.
-fn is_misspelled(kind: &str) -> bool {
+fn is_misspelled_kind(kind: &str) -> bool {
     let is_other_case =
         |known: &Kind| known.resource().kind != kind && known.resource().kind.eq_ignore_ascii_case(kind);
     !kind.bytes().all(|byte| byte.is_ascii_alphanumeric()) || Kind::ALL.iter().any(is_other_case)
@@ -178,7 +178,7 @@ fn normalize(kind: Kind, mut object: Value) -> Value {
 }
 
 /// Replaces nulls in a map of strings with empty strings, as the API server does.
-fn empty_null_strings(map: Option<&mut Value>) {
+fn replace_nulls_with_empty(map: Option<&mut Value>) {
     let maps = map.and_then(Value::as_object_mut).into_iter();
     let values = maps.flat_map(|map| map.values_mut());
     values

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::findings::Findings;
 use super::report::{CheckResult, CheckedObject, ManifestReport};
 use super::{assumptions, input};
-use crate::ingress::{differences, review};
+use crate::ingress::{differences, review_ingresses};
 use crate::options::Options;
 use crate::resources::{Kind, Name, ObjectKey, Objects};
 use crate::translate::translate_with_outcomes;
@@ -30,7 +30,7 @@ impl Manifests {
     /// # Errors
     /// Returns a message with `source` and the location for each part that cannot be parsed. All other objects are added.
     pub fn add(&mut self, source: &str, text: &str) -> Result<(), Vec<String>> {
-        let input = input::read(text);
+        let input = input::read_manifest_file(text);
         let located = |message: &String| format!("{source}: {message}");
         self.object_count += input.object_count;
         self.warnings.extend(input.warnings.iter().map(located));
@@ -39,7 +39,8 @@ impl Manifests {
             match document.content {
                 Ok((kind, mut object)) => {
                     if object["metadata"]["creationTimestamp"].is_null() {
-                        object["metadata"]["creationTimestamp"] = self.creation_time(kind, &name).into();
+                        object["metadata"]["creationTimestamp"] =
+                            self.default_creation_timestamp(kind, &name).into();
                     }
                     let object = object.into();
                     let existing = self.objects.get(kind, &name);
@@ -71,7 +72,7 @@ impl Manifests {
     }
 
     /// Returns the `creationTimestamp` for a manifest without one: that of the object it replaces, or else the latest possible.
-    fn creation_time(&self, kind: Kind, name: &Name) -> String {
+    fn default_creation_timestamp(&self, kind: Kind, name: &Name) -> String {
         let replaced = self.objects.metadata(kind, name);
         replaced.map_or_else(|| LATEST_TIMESTAMP.to_owned(), |one| one.creation_timestamp)
     }
@@ -96,16 +97,17 @@ impl Manifests {
                 ));
             }
         }
-        let assumptions = assumptions::add_classes(&mut self.objects, options);
+        let assumptions = assumptions::add_missing_classes(&mut self.objects, options);
         let options = &Options {
             is_trial: false,
             ..options.clone()
         };
         let (translation, outcomes) = translate_with_outcomes(&self.objects, options);
-        let ingresses = review(&self.objects, options);
-        let has_nginx = ingresses.values().any(|ingress| ingress.is_nginx);
+        let ingresses = review_ingresses(&self.objects, options);
+        let has_nginx = ingresses.values().any(|ingress| ingress.is_nginx_class);
         let mut findings = Findings::new(&translation, outcomes, ingresses);
-        let evaluate = |(key, source): (&ObjectKey, &String)| findings.evaluate(key, source, &self.objects);
+        let evaluate =
+            |(key, source): (&ObjectKey, &String)| findings.check_object(key, source, &self.objects);
         let mut objects: Vec<_> = self.sources.iter().filter_map(evaluate).collect();
         objects.append(&mut self.unsupported_objects);
         self.warnings

@@ -8,14 +8,14 @@ use super::input::MANIFEST_BYTES_MAX;
 
 /// The size limits for parsing. Real manifests have more than 16 bytes per value.
 const PARSE_LIMITS: Bounds = Bounds {
-    bytes: MANIFEST_BYTES_MAX,
-    nodes: MANIFEST_BYTES_MAX / 16,
+    bytes_max: MANIFEST_BYTES_MAX,
+    nodes_max: MANIFEST_BYTES_MAX / 16,
 };
 
 /// The values of one document.
 pub(crate) struct ParsedDocument {
     /// The document's first line number, if the input is YAML.
-    pub(crate) line: Option<u64>,
+    pub(crate) first_line: Option<u64>,
     pub(crate) values: Vec<Value>,
     /// A warning about the document's first duplicate key.
     pub(crate) duplicate_key_warning: Option<String>,
@@ -26,13 +26,13 @@ pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<ParsedDocument
     // Several JSON values in a row are not YAML.
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
         return Box::new(std::iter::once(Ok(ParsedDocument {
-            line: None,
+            first_line: None,
             values,
             duplicate_key_warning: None,
         })));
     }
     let mut budget = Budget::new(PARSE_LIMITS);
-    Box::new(split(text).into_iter().map(move |(first_line, text)| {
+    Box::new(split_documents(text).into_iter().map(move |(first_line, text)| {
         let checked = budget.check(text);
         checked.map_err(|(exceeded, line)| format!("{exceeded} at line {}", first_line + line as u64 - 1))?;
         parse_document(first_line, text)
@@ -40,7 +40,7 @@ pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<ParsedDocument
 }
 
 /// Splits `text` before each `---`, which no YAML value can contain at the start of a line. Returns the first line of each part.
-fn split(text: &str) -> Vec<(u64, &str)> {
+fn split_documents(text: &str) -> Vec<(u64, &str)> {
     let (mut parts, mut start, mut offset) = (Vec::new(), (1, 0), 0);
     let mut follows_directive = false;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
@@ -81,7 +81,7 @@ fn parse_document(first_line: u64, text: &str) -> Result<ParsedDocument, String>
         }
     })?;
     Ok(ParsedDocument {
-        line: Some(first_line),
+        first_line: Some(first_line),
         values,
         duplicate_key_warning: duplicate,
     })

@@ -4,13 +4,13 @@ use weir_config::Origin;
 use weir_config::document::Item;
 
 use super::filters;
-use crate::backend::{Resolver, Upstream};
+use crate::backend::{BackendResolver, Upstream};
 use crate::resources::spec::route::{BackendRef, Filter, Timeouts};
 use crate::resources::{Kind, Name, Problem, unsupported};
 use crate::route_model::{Action, Backend, WEIGHT_MAX};
 
 /// The maximum number of backends of a rule.
-const BACKENDS_MAX: usize = 64;
+const RULE_BACKENDS_MAX: usize = 64;
 
 const MIRRORS_MAX: usize = 16;
 
@@ -20,7 +20,7 @@ pub(crate) struct RuleContext<'c> {
     pub(crate) kind: Kind,
     pub(crate) route: &'c Name,
     pub(crate) origin: &'c Origin,
-    pub(crate) resolver: Resolver<'c>,
+    pub(crate) resolver: BackendResolver<'c>,
 }
 
 impl Action {
@@ -32,40 +32,40 @@ impl Action {
         context: RuleContext<'_>,
         unresolved: &mut Vec<Problem>,
     ) -> Result<Self, Problem> {
-        let mut action = Self::error(context.error_status());
+        let mut action = Self::error(context.no_backend_status());
         for reference in backends {
-            let upstream = context.upstream(reference, unresolved);
+            let upstream = context.resolve_upstream(reference, unresolved);
             action.backends.push(Backend {
                 upstream,
                 weight: reference.weight.unwrap_or(1).min(WEIGHT_MAX),
-                headers: backend_headers(&reference.filters, context.origin)?,
+                headers: backend_header_changes(&reference.filters, context.origin)?,
             });
         }
         for (index, filter) in filters.iter().enumerate() {
             let is_repeated = filters[..index].iter().any(|other| other.r#type == filter.r#type);
             if is_repeated && !matches!(&*filter.r#type, "RequestMirror" | "ExtensionRef") {
-                return Err(incompatible_filters(format!(
+                return Err(incompatible_filters_problem(format!(
                     "filter {} is specified more than once",
                     filter.r#type
                 )));
             }
             action.add_filter(filter, context, unresolved)?;
         }
-        if action.backends.len() > BACKENDS_MAX || action.mirrors.len() > MIRRORS_MAX {
+        if action.backends.len() > RULE_BACKENDS_MAX || action.mirrors.len() > MIRRORS_MAX {
             let message =
-                format!("a rule supports at most {BACKENDS_MAX} backends and {MIRRORS_MAX} mirrors");
+                format!("a rule supports at most {RULE_BACKENDS_MAX} backends and {MIRRORS_MAX} mirrors");
             return Err(unsupported(message));
         }
         let has = |key| {
-            let mut settings = action.filters.forward_settings.iter();
+            let mut settings = action.filters.forwarding_settings.iter();
             settings.any(|(known, _)| *known == key)
         };
         if action.filters.redirect.is_some() && has("rewrite") {
             let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";
-            return Err(incompatible_filters(message.to_owned()));
+            return Err(incompatible_filters_problem(message.to_owned()));
         }
-        let timeouts = filters::timeouts(timeouts, context.origin)?;
-        action.filters.forward_settings.extend(timeouts);
+        let timeouts = filters::translate_timeouts(timeouts, context.origin)?;
+        action.filters.forwarding_settings.extend(timeouts);
         Ok(action)
     }
 
@@ -84,26 +84,26 @@ impl Action {
                 return Err(unsupported(message));
             }
             let changes = filters::header_changes(spec, origin);
-            filters.forward_settings.push(("request_headers", changes));
+            filters.forwarding_settings.push(("request_headers", changes));
         } else if let ("ResponseHeaderModifier", Some(spec)) =
             (&*filter.r#type, &filter.response_header_modifier)
         {
             let changes = filters::header_changes(spec, origin);
             filters.common_settings.push(("response_headers", changes));
         } else if let ("RequestRedirect", Some(spec)) = (&*filter.r#type, &filter.request_redirect) {
-            filters.redirect = Some(filters::redirect(spec, origin)?);
+            filters.redirect = Some(filters::translate_redirect(spec, origin)?);
         } else if let ("URLRewrite", Some(spec)) = (&*filter.r#type, &filter.url_rewrite) {
-            let rewrite = filters::rewrite(spec, origin)?;
+            let rewrite = filters::translate_rewrite(spec, origin)?;
             if !rewrite.is_empty() {
-                filters.forward_settings.push(("rewrite", rewrite));
+                filters.forwarding_settings.push(("rewrite", rewrite));
             }
         } else if let ("CORS", Some(spec)) = (&*filter.r#type, &filter.cors) {
             filters
                 .common_settings
-                .push(("cors", filters::cors(spec, origin)));
+                .push(("cors", filters::translate_cors(spec, origin)));
         } else if let ("RequestMirror", Some(spec)) = (&*filter.r#type, &filter.request_mirror) {
             let share = filters::mirror_fraction(spec)?;
-            let upstream = context.upstream(&spec.backend_ref, unresolved);
+            let upstream = context.resolve_upstream(&spec.backend_ref, unresolved);
             self.mirrors.extend(upstream.map(|upstream| (upstream, share)));
         } else if let ("ExtensionRef", Some(reference)) = (&*filter.r#type, &filter.extension_ref) {
             let plugin = Kind::KongPlugin.resource();
@@ -112,7 +112,7 @@ impl Action {
                     "filter type ExtensionRef is not supported for kinds other than KongPlugin",
                 ));
             }
-            self.plugins.push(reference.name.clone());
+            self.kong_plugin_names.push(reference.name.clone());
         } else {
             let message = format!("filter type {} is not supported", filter.r#type);
             return Err(unsupported(message));
@@ -123,24 +123,24 @@ impl Action {
 
 impl RuleContext<'_> {
     /// Returns the status for a request without a backend. gRPC clients map 503 to `UNAVAILABLE_STATUS`.
-    pub(crate) fn error_status(self) -> u16 {
+    pub(crate) fn no_backend_status(self) -> u16 {
         if self.kind == Kind::GrpcRoute { 503 } else { 500 }
     }
 
-    fn upstream(self, reference: &BackendRef, unresolved: &mut Vec<Problem>) -> Option<Upstream> {
+    fn resolve_upstream(self, reference: &BackendRef, unresolved: &mut Vec<Problem>) -> Option<Upstream> {
         let from = (self.kind, &*self.route.namespace);
-        let upstream = self.resolver.upstream(reference, from);
+        let upstream = self.resolver.resolve_upstream(reference, from);
         upstream.map_err(|problem| unresolved.push(problem)).ok()
     }
 }
 
 /// Translates the filters of one `backendRef` to request header changes.
-fn backend_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, Problem> {
+fn backend_header_changes(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, Problem> {
     let Some(filter) = filters.first() else {
         return Ok(None);
     };
     if filters.len() > 1 {
-        return Err(incompatible_filters(format!(
+        return Err(incompatible_filters_problem(format!(
             "a backendRef supports only one filter, of type RequestHeaderModifier; found several, including {}",
             filter.r#type
         )));
@@ -153,6 +153,6 @@ fn backend_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, 
     }
 }
 
-fn incompatible_filters(message: String) -> Problem {
+fn incompatible_filters_problem(message: String) -> Problem {
     Problem::new("IncompatibleFilters", message)
 }

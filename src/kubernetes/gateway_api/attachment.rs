@@ -18,7 +18,7 @@ pub(crate) struct Attachment {
     /// The index of the Gateway.
     pub(crate) gateway_index: usize,
     /// The indexes of the listeners that accept the route, or the reason why none does.
-    pub(crate) listeners: Result<Vec<usize>, Problem>,
+    pub(crate) listener_indexes: Result<Vec<usize>, Problem>,
 }
 
 /// Attaches each of `routes`, which are in order of precedence, to its parents among `gateways`. Returns the attachments of
@@ -31,7 +31,7 @@ pub(crate) fn attach_routes(
     let mut parents = BTreeMap::new();
     for (position, gateway) in gateways.iter().enumerate() {
         for set in (0..gateway.listener_sets.len()).map(Some).chain([None]) {
-            let (kind, name) = gateway.owner(set);
+            let (kind, name) = gateway.listener_owner(set);
             parents.insert((kind.resource().kind, name.clone()), (position, set));
         }
     }
@@ -47,7 +47,7 @@ pub(crate) fn attach_routes(
             attachments.push(Attachment {
                 parent: parent.clone(),
                 gateway_index: position,
-                listeners: select_listeners(
+                listener_indexes: select_listeners(
                     route,
                     parent,
                     (position, &gateways[position], set),
@@ -71,7 +71,7 @@ fn select_listeners(
     hosts: &HostClaims,
 ) -> Result<Vec<usize>, Problem> {
     let kind = route.kind.resource().kind;
-    let (_, name) = gateway.owner(set);
+    let (_, name) = gateway.listener_owner(set);
     let namespace = &route.name.namespace;
     let mut remaining: Vec<(usize, &Listener)> = gateway.listeners_of(set).collect();
     let section = parent.section_name.as_ref();
@@ -131,7 +131,7 @@ struct HostClaims(BTreeMap<(ListenerId, Kind), BTreeSet<Hostname>>);
 impl HostClaims {
     fn record(&mut self, route: &Route<'_>, attachments: &[Attachment], gateways: &[Gateway<'_>]) {
         for attachment in attachments {
-            for index in attachment.listeners.iter().flatten() {
+            for index in attachment.listener_indexes.iter().flatten() {
                 let listener = &gateways[attachment.gateway_index].listeners[*index];
                 let hosts = self.0.entry(((attachment.gateway_index, *index), route.kind));
                 hosts.or_default().extend(common_hosts(route, listener));
@@ -151,7 +151,7 @@ impl HostClaims {
 }
 
 /// Returns the number of accepted routes for each listener of `gateway`, whose index is `position`.
-pub(crate) fn route_counts(
+pub(crate) fn route_counts_by_listener(
     position: usize,
     gateway: &Gateway<'_>,
     routes: &[Route<'_>],
@@ -173,6 +173,6 @@ pub(crate) fn route_counts(
 /// Returns the listeners of the Gateway with the index `gateway` that accept a route with these `attachments`.
 pub(crate) fn attached_listeners(attachments: &[Attachment], gateway: usize) -> BTreeSet<usize> {
     let here = attachments.iter().filter(|one| one.gateway_index == gateway);
-    let listeners = here.flat_map(|one| one.listeners.iter().flatten());
+    let listeners = here.flat_map(|one| one.listener_indexes.iter().flatten());
     listeners.copied().collect()
 }

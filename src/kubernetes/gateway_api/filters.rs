@@ -9,7 +9,7 @@ use weir_config::document::Item;
 use crate::backend::{DEFAULT_TIMEOUT, timeout_item};
 use crate::document::put_unless_empty;
 use crate::resources::spec::route::{
-    Cors, HeaderModifier, Mirror, NamedValue, PathModifier, Redirect, Timeouts, UrlRewrite,
+    Cors, HeaderModifier, HeaderOrQueryParam, Mirror, PathModifier, Redirect, Timeouts, UrlRewrite,
 };
 use crate::resources::{Problem, unsupported};
 use crate::route_model::{RedirectAction, cors_origin_match};
@@ -18,7 +18,7 @@ use crate::route_model::{RedirectAction, cors_origin_match};
 /// addition becomes `set`, and `set` followed by `add` sets both values.
 pub(crate) fn header_changes(modifier: &HeaderModifier, origin: &Origin) -> Item {
     // Of several entries with the same name, the first wins.
-    let first = |values: &'_ [NamedValue]| {
+    let first = |values: &'_ [HeaderOrQueryParam]| {
         let mut fields = BTreeMap::new();
         for one in values {
             let field = (one.name.clone(), one.value.clone());
@@ -57,7 +57,7 @@ pub(crate) fn header_changes(modifier: &HeaderModifier, origin: &Origin) -> Item
     item
 }
 
-pub(crate) fn redirect(spec: &Redirect, origin: &Origin) -> Result<RedirectAction, Problem> {
+pub(crate) fn translate_redirect(spec: &Redirect, origin: &Origin) -> Result<RedirectAction, Problem> {
     let mut item = Item::section(origin);
     let status = spec.status_code.map(|status| status.to_string());
     let port = spec.port.map(|port| port.to_string());
@@ -80,7 +80,7 @@ pub(crate) fn redirect(spec: &Redirect, origin: &Origin) -> Result<RedirectActio
     })
 }
 
-pub(crate) fn rewrite(spec: &UrlRewrite, origin: &Origin) -> Result<Item, Problem> {
+pub(crate) fn translate_rewrite(spec: &UrlRewrite, origin: &Origin) -> Result<Item, Problem> {
     let mut item = Item::section(origin);
     if let Some(host) = &spec.hostname {
         item.set("host", host);
@@ -119,7 +119,7 @@ pub(crate) fn mirror_fraction(mirror: &Mirror) -> Result<String, Problem> {
 }
 
 /// Translates a CORS filter. For a `*` in methods or headers, Weir allows those that the preflight requests.
-pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
+pub(crate) fn translate_cors(spec: &Cors, origin: &Origin) -> Item {
     let is_any = |texts: &[String]| texts.iter().any(|text| text == "*");
     let mut item = Item::section(origin);
     if is_any(&spec.allow_origins) && !spec.allow_credentials {
@@ -147,7 +147,10 @@ pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
 }
 
 /// Translates the `timeouts` of a rule to route keys. `total_timeout` overrides shorter defaults by itself.
-pub(crate) fn timeouts(spec: &Timeouts, origin: &Origin) -> Result<Vec<(&'static str, Item)>, Problem> {
+pub(crate) fn translate_timeouts(
+    spec: &Timeouts,
+    origin: &Origin,
+) -> Result<Vec<(&'static str, Item)>, Problem> {
     let read =
         |text: &String| parse_duration(text).map_err(|_| unsupported(format!("invalid duration `{text}`")));
     let request = spec.request.as_ref().map(read).transpose()?;

@@ -7,13 +7,13 @@ use super::listener_sets::ListenerSet;
 use super::listeners::{Listener, Protocol};
 use super::services::ServiceState;
 use crate::options::Options;
-use crate::report::{Condition, Status, merge_conditions, updated_status};
+use crate::report::{Condition, StatusUpdate, merge_conditions, updated_status};
 use crate::resources::spec::gateway::GatewayClassSpec;
-use crate::resources::{GATEWAY_API_GROUP, Kind, Object, Problem, array_items};
+use crate::resources::{GATEWAY_API_GROUP, Kind, ParsedObject, Problem, array_items};
 
 /// The supported Gateway API features, sorted. The conformance suite tests all of them. `GatewayInfrastructure` is omitted: it
 /// requires generated resources to be in the Gateway's namespace, where no Service could select Weir's pods.
-const FEATURES: [&str; 35] = [
+const SUPPORTED_FEATURES: [&str; 35] = [
     "BackendTLSPolicy",
     "GRPCRoute",
     "GRPCRouteNamedRouteRule",
@@ -52,12 +52,15 @@ const FEATURES: [&str; 35] = [
 ];
 
 /// The maximum number of addresses in the status of a Gateway.
-const ADDRESSES_MAX: usize = 16;
+const STATUS_ADDRESSES_MAX: usize = 16;
 
 const ATTACHED_SETS_FIELD: &str = "attachedListenerSets";
 
 /// Returns the status of a `GatewayClass` that Weir manages.
-pub(crate) fn class_status(class: &Object<'_, GatewayClassSpec>, options: &Options) -> Status<Value> {
+pub(crate) fn class_status(
+    class: &ParsedObject<'_, GatewayClassSpec>,
+    options: &Options,
+) -> StatusUpdate<Value> {
     let problem = class.spec.parameters_ref.as_ref().map(|_| {
         let message = "GatewayClass parameters are not supported; remove `parametersRef`";
         Problem::new("InvalidParameters", message)
@@ -65,7 +68,7 @@ pub(crate) fn class_status(class: &Object<'_, GatewayClassSpec>, options: &Optio
     let conditions = vec![Condition::new("Accepted", problem.as_ref())];
     let generation = class.metadata.generation;
     let current = class.status.to_value();
-    let features = FEATURES.iter().map(|name| json!({"name": name}));
+    let features = SUPPORTED_FEATURES.iter().map(|name| json!({"name": name}));
     let new = json!({
         "conditions": merge_conditions(&current["conditions"], conditions, generation, options),
         "supportedFeatures": features.collect::<Value>(),
@@ -73,13 +76,13 @@ pub(crate) fn class_status(class: &Object<'_, GatewayClassSpec>, options: &Optio
     updated_status(Kind::GatewayClass, (class.name, &class.metadata), current, new)
 }
 
-/// Returns the statuses of a Gateway and its `ListenerSet`s. `route_counts` has the number of routes attached to each listener.
+/// Returns the statuses of a Gateway and its `ListenerSet`s. `route_counts_by_listener` has the number of routes attached to each listener.
 pub(crate) fn gateway_statuses(
     gateway: &Gateway<'_>,
     service: &ServiceState,
     route_counts: &[usize],
     options: &Options,
-) -> Vec<Status<Value>> {
+) -> Vec<StatusUpdate<Value>> {
     let (name, metadata) = (gateway.object.name, &gateway.object.metadata);
     let generation = metadata.generation;
     let current = gateway.object.status.to_value();
@@ -117,7 +120,7 @@ pub(crate) fn gateway_statuses(
         ("", hostname) => Some(json!({"type": "Hostname", "value": hostname})),
         (ip, _) => Some(json!({"type": "IPAddress", "value": ip})),
     });
-    let addresses: Vec<_> = ingress.take(ADDRESSES_MAX).collect();
+    let addresses: Vec<_> = ingress.take(STATUS_ADDRESSES_MAX).collect();
     let conditions = gateway_conditions(gateway, service, &addresses);
     // DNS records follow the addresses, so those of a previous controller stay until there are new ones.
     let previous = current["addresses"].as_array().filter(|_| addresses.is_empty());
@@ -143,7 +146,7 @@ fn listener_set_conditions(
 ) -> (Vec<Condition>, bool) {
     let listeners = gateway.listeners_of(Some(index)).map(|(_, listener)| listener);
     let (served, rejected): (Vec<_>, Vec<_>) = listeners.partition(|listener| is_served(listener, service));
-    let invalid = invalid_listeners(&rejected);
+    let invalid = invalid_listeners_problem(&rejected);
     let rejection = gateway.listener_sets[index].rejection.as_ref();
     let rejection = rejection.or(Some(&invalid).filter(|_| served.is_empty()));
     let accepted = match rejection {
@@ -158,7 +161,7 @@ fn is_served(listener: &Listener, service: &ServiceState) -> bool {
     listener.is_programmed() && service.ports.contains_key(&listener.port)
 }
 
-fn invalid_listeners(listeners: &[&Listener]) -> Problem {
+fn invalid_listeners_problem(listeners: &[&Listener]) -> Problem {
     let names: Vec<_> = listeners.iter().map(|listener| &*listener.name).collect();
     let message = format!("invalid listeners: {}", names.join(", "));
     Problem::new("ListenersNotValid", message)
@@ -168,8 +171,8 @@ fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: 
     let listeners: Vec<_> = gateway.listeners_of(None).map(|(_, listener)| listener).collect();
     let mut rejected = listeners.clone();
     rejected.retain(|one| !one.is_accepted());
-    let invalid = || invalid_listeners(&rejected);
-    let accepted = match &gateway.problem {
+    let invalid = || invalid_listeners_problem(&rejected);
+    let accepted = match &gateway.rejection {
         Some(problem) => Condition::new("Accepted", Some(problem)),
         None if rejected.len() == listeners.len() => Condition::new("Accepted", Some(&invalid())),
         None if !rejected.is_empty() => Condition::new_true("Accepted", invalid()),
@@ -182,13 +185,13 @@ fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: 
         let message = format!("listener `{}` has an unresolved reference", listener.name);
         Problem::new("ListenersNotResolved", message)
     });
-    let client = gateway.client_certificate.as_ref();
+    let client = gateway.backend_client_certificate.as_ref();
     let client = client.and_then(|found| found.as_ref().err());
     let mut wanted = gateway.object.spec.addresses.iter().map(|one| &one.value);
     let has = |value: &String| value.is_empty() || addresses.iter().any(|one| one["value"] == **value);
     let missing = wanted.find(|value| !has(value));
     let programmed =
-        if gateway.problem.is_some() || !gateway.listeners.iter().any(|one| is_served(one, service)) {
+        if gateway.rejection.is_some() || !gateway.listeners.iter().any(|one| is_served(one, service)) {
             Some(Problem::new("Invalid", "the Gateway has no valid listener"))
         } else if let Some(address) = missing {
             let message = format!("the load balancer has not assigned the requested address {address}");
@@ -215,7 +218,7 @@ fn listener_conditions(listener: &Listener, service: &ServiceState) -> Vec<Condi
     let invalid = Problem::new("Invalid", "the listener is invalid; see its other conditions");
     // The conformance suite expects the conflict as the reason, but only in a ListenerSet.
     let conflict = listener.conflict.as_ref();
-    let conflict = conflict.filter(|_| listener.set_index.is_some());
+    let conflict = conflict.filter(|_| listener.listener_set_index.is_some());
     let unserved = Some(&invalid).filter(|_| !is_served(listener, service));
     let mut conditions = vec![
         Condition::new("Accepted", accepted),

@@ -3,32 +3,34 @@
 use std::collections::BTreeSet;
 
 use super::listener_sets::{self, ListenerSet};
-use super::listeners::{Listener, Namespaces, Protocol, listeners, mark_conflicts, mark_overlaps};
+use super::listeners::{
+    AllowedNamespaces, Listener, Protocol, mark_conflicts, mark_host_overlaps, read_listeners,
+};
 use crate::options::Options;
 use crate::resources::spec::gateway::{GatewayClassSpec, GatewaySpec};
-use crate::resources::{Certificate, CertificateLoader, Kind, Name, Object, Objects, Problem};
+use crate::resources::{Certificate, CertificateLoader, Kind, Name, Objects, ParsedObject, Problem};
 
 /// A Gateway whose class Weir manages.
 #[derive(Debug)]
 pub(crate) struct Gateway<'o> {
-    pub(crate) object: Object<'o, GatewaySpec>,
+    pub(crate) object: ParsedObject<'o, GatewaySpec>,
     /// The `controllerName` of the Gateway's class.
-    pub(crate) controller: String,
+    pub(crate) controller_name: String,
     /// The Gateway's own listeners, followed by those of its `listener_sets`.
     pub(crate) listeners: Vec<Listener>,
     pub(crate) listener_sets: Vec<ListenerSet<'o>>,
     /// The certificate that the Gateway presents to TLS backends, if it specifies one.
-    pub(crate) client_certificate: Option<Result<Certificate, Problem>>,
+    pub(crate) backend_client_certificate: Option<Result<Certificate, Problem>>,
     /// The reason why the Gateway is not accepted, apart from problems of its listeners.
-    pub(crate) problem: Option<Problem>,
+    pub(crate) rejection: Option<Problem>,
 }
 
 /// Returns the `GatewayClass`es that Weir manages.
-pub(crate) fn classes<'o>(
+pub(crate) fn managed_gateway_classes<'o>(
     objects: &'o Objects,
     options: &Options,
     notes: &mut Vec<String>,
-) -> Vec<Object<'o, GatewayClassSpec>> {
+) -> Vec<ParsedObject<'o, GatewayClassSpec>> {
     let mut classes = objects.parse_all::<GatewayClassSpec>(Kind::GatewayClass, notes);
     classes.retain(|class| {
         options
@@ -39,9 +41,9 @@ pub(crate) fn classes<'o>(
 }
 
 /// Reads and validates the Gateways of `classes`, oldest first.
-pub(crate) fn read<'o>(
+pub(crate) fn read_gateways<'o>(
     keychain: CertificateLoader<'o>,
-    classes: &[Object<'_, GatewayClassSpec>],
+    classes: &[ParsedObject<'_, GatewayClassSpec>],
     notes: &mut Vec<String>,
 ) -> Vec<Gateway<'o>> {
     let usable = classes.iter().filter(|class| class.spec.parameters_ref.is_none());
@@ -60,23 +62,23 @@ pub(crate) fn read<'o>(
     managed
         .map(|object| {
             let owner = (Kind::Gateway, object.name);
-            let mut listeners = listeners(&object.spec.listeners, owner, &object, keychain, notes);
+            let mut listeners = read_listeners(&object.spec.listeners, owner, &object, keychain, notes);
             mark_conflicts(&mut listeners);
             let reference = object.spec.tls.backend.client_certificate_ref.as_ref();
             let from = (Kind::Gateway, &*object.name.namespace);
             let sets = sets.remove(object.name).unwrap_or_default();
             let mut gateway = Gateway {
-                problem: spec_problem(&object.spec),
-                controller: controller(&object.spec.gateway_class_name),
-                client_certificate: reference.map(|reference| {
+                rejection: spec_problem(&object.spec),
+                controller_name: controller(&object.spec.gateway_class_name),
+                backend_client_certificate: reference.map(|reference| {
                     keychain.certificate_for(reference, from, "InvalidClientCertificateRef")
                 }),
                 listeners,
                 listener_sets: Vec::new(),
                 object,
             };
-            listener_sets::attach(&mut gateway, sets, keychain, notes);
-            mark_overlaps(&mut gateway.listeners);
+            listener_sets::attach_listener_sets(&mut gateway, sets, keychain, notes);
+            mark_host_overlaps(&mut gateway.listeners);
             gateway
         })
         .collect()
@@ -110,7 +112,7 @@ impl<'o> Gateway<'o> {
             protocol: Some(protocol),
             route_kinds: vec![Kind::Ingress],
             certificates,
-            allowed_namespaces: Namespaces::All,
+            allowed_namespaces: AllowedNamespaces::All,
             ..Listener::default()
         };
         let mut listeners = vec![listener("http", 80, Protocol::Http, Vec::new())];
@@ -121,23 +123,23 @@ impl<'o> Gateway<'o> {
             listeners.push(listener("https", 443, Protocol::Http, Vec::new()));
         }
         Self {
-            object: Object::new(name, GatewaySpec::default()),
-            controller: String::new(),
+            object: ParsedObject::new(name, GatewaySpec::default()),
+            controller_name: String::new(),
             listeners,
             listener_sets: Vec::new(),
-            client_certificate: None,
-            problem: None,
+            backend_client_certificate: None,
+            rejection: None,
         }
     }
 
     /// Returns the listeners of the `ListenerSet` with index `set`, or the Gateway's own for `None`, with their indexes.
     pub(crate) fn listeners_of(&self, set: Option<usize>) -> impl Iterator<Item = (usize, &Listener)> {
         let listeners = self.listeners.iter().enumerate();
-        listeners.filter(move |(_, one)| one.set_index == set)
+        listeners.filter(move |(_, one)| one.listener_set_index == set)
     }
 
     /// Returns the kind and name of the `ListenerSet` with index `set`, or of the Gateway for `None`.
-    pub(crate) fn owner(&self, set: Option<usize>) -> (Kind, &'o Name) {
+    pub(crate) fn listener_owner(&self, set: Option<usize>) -> (Kind, &'o Name) {
         set.map_or((Kind::Gateway, self.object.name), |set| {
             (Kind::ListenerSet, self.listener_sets[set].object.name)
         })

@@ -8,23 +8,25 @@ use std::collections::BTreeMap;
 use weir_config::maxima;
 
 use super::gateways::Gateway;
-use super::listeners::{Listener, Namespaces, listeners};
+use super::listeners::{AllowedNamespaces, Listener, read_listeners};
 use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
-use crate::resources::{CertificateLoader, GATEWAY_API_GROUP, Kind, Lenient, Name, Object, Objects, Problem};
+use crate::resources::{
+    CertificateLoader, GATEWAY_API_GROUP, Kind, Lenient, Name, Objects, ParsedObject, Problem,
+};
 
 /// The maximum number of listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
-const LISTENERS_MAX: usize = 1_000;
+const GATEWAY_LISTENERS_MAX: usize = 1_000;
 
 /// A `ListenerSet` whose parent is one of Weir's Gateways.
 #[derive(Debug)]
 pub(crate) struct ListenerSet<'o> {
-    pub(crate) object: Object<'o, ListenerSetSpec>,
+    pub(crate) object: ParsedObject<'o, ListenerSetSpec>,
     /// The reason why none of the set's listeners was added to the Gateway.
     pub(crate) rejection: Option<Problem>,
 }
 
 /// All sets by the name of their parent, in order of precedence.
-pub(crate) type SetsByParent<'o> = BTreeMap<Name, Vec<Object<'o, ListenerSetSpec>>>;
+pub(crate) type SetsByParent<'o> = BTreeMap<Name, Vec<ParsedObject<'o, ListenerSetSpec>>>;
 
 pub(crate) fn sets_by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) -> SetsByParent<'o> {
     let mut sets = objects.parse_all::<ListenerSetSpec>(Kind::ListenerSet, notes);
@@ -35,7 +37,7 @@ pub(crate) fn sets_by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) 
         if matches!(&*parent.group, "" | GATEWAY_API_GROUP)
             && parent.kind.as_deref().is_none_or(|kind| kind == "Gateway")
         {
-            let parent = parent.target(&set.name.namespace);
+            let parent = parent.target_name(&set.name.namespace);
             sets_by_parent.entry(parent).or_default().push(set);
         }
     }
@@ -43,17 +45,21 @@ pub(crate) fn sets_by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) 
 }
 
 /// Whether `gateway` allows sets from `namespace`. By default it allows none.
-pub(crate) fn is_allowed(gateway: &Object<'_, GatewaySpec>, namespace: &str, objects: &Objects) -> bool {
+pub(crate) fn is_allowed(
+    gateway: &ParsedObject<'_, GatewaySpec>,
+    namespace: &str,
+    objects: &Objects,
+) -> bool {
     let allowed = gateway.spec.allowed_listeners.as_ref();
     allowed.is_some_and(|allowed| {
-        Namespaces::read(&allowed.namespaces, "None").allows(namespace, gateway.name, objects)
+        AllowedNamespaces::read(&allowed.namespaces, "None").allows(namespace, gateway.name, objects)
     })
 }
 
 /// Adds `sets` and their listeners to `gateway`.
-pub(crate) fn attach<'o>(
+pub(crate) fn attach_listener_sets<'o>(
     gateway: &mut Gateway<'o>,
-    sets: Vec<Object<'o, ListenerSetSpec>>,
+    sets: Vec<ParsedObject<'o, ListenerSetSpec>>,
     keychain: CertificateLoader<'_>,
     notes: &mut Vec<String>,
 ) {
@@ -61,13 +67,15 @@ pub(crate) fn attach<'o>(
         let rejection = check_parent(gateway, &object, keychain.objects);
         if rejection.is_none() {
             let owner = (Kind::ListenerSet, object.name);
-            for mut listener in listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes) {
-                listener.set_index = Some(gateway.listener_sets.len());
+            for mut listener in
+                read_listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes)
+            {
+                listener.listener_set_index = Some(gateway.listener_sets.len());
                 listener.conflict = conflict(&listener, &object.spec, &gateway.listeners);
                 if exceeds_certificate_limit(&listener, &gateway.listeners) {
                     let message = format!(
                         "a Gateway port supports at most {} certificates",
-                        maxima::CERTIFICATES
+                        maxima::CERTIFICATES_MAX
                     );
                     listener.rejection = Some(Problem::new("TooManyListeners", message));
                 }
@@ -80,7 +88,7 @@ pub(crate) fn attach<'o>(
 
 fn check_parent(
     gateway: &Gateway<'_>,
-    set: &Object<'_, ListenerSetSpec>,
+    set: &ParsedObject<'_, ListenerSetSpec>,
     objects: &Objects,
 ) -> Option<Problem> {
     let (parent, namespace) = (gateway.object.name, &set.name.namespace);
@@ -89,14 +97,15 @@ fn check_parent(
             format!("`allowedListeners` of Gateway `{parent}` does not include namespace `{namespace}`");
         return Some(Problem::new("NotAllowed", message));
     }
-    if gateway.problem.is_some() || !gateway.listeners_of(None).any(|(_, one)| one.is_accepted()) {
+    if gateway.rejection.is_some() || !gateway.listeners_of(None).any(|(_, one)| one.is_accepted()) {
         return Some(Problem::new(
             "ParentNotAccepted",
             format!("Gateway `{parent}` is not accepted"),
         ));
     }
-    (gateway.listeners.len() + set.spec.listeners.len() > LISTENERS_MAX).then(|| {
-        let message = format!("a Gateway supports at most {LISTENERS_MAX} listeners; use another Gateway");
+    (gateway.listeners.len() + set.spec.listeners.len() > GATEWAY_LISTENERS_MAX).then(|| {
+        let message =
+            format!("a Gateway supports at most {GATEWAY_LISTENERS_MAX} listeners; use another Gateway");
         Problem::new("TooManyListeners", message)
     })
 }
@@ -112,7 +121,7 @@ fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) ->
     let holds_port = |other: &&Listener| {
         other.port == port
             && other.protocol.is_some()
-            && (other.set_index.is_none() || other.conflict.is_none())
+            && (other.listener_set_index.is_none() || other.conflict.is_none())
     };
     let mut others = earlier.iter().filter(holds_port);
     if others.clone().any(|other| other.protocol != listener.protocol) {
@@ -130,5 +139,5 @@ fn exceeds_certificate_limit(listener: &Listener, earlier: &[Listener]) -> bool 
         .iter()
         .filter(|other| other.port == listener.port && other.is_programmed());
     let count: usize = served.map(|other| other.certificates.len()).sum();
-    count + listener.certificates.len() > maxima::CERTIFICATES
+    count + listener.certificates.len() > maxima::CERTIFICATES_MAX
 }

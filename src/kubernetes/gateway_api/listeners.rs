@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::resources::spec::gateway::{self, ClientValidation, GatewaySpec, LabelSelector};
+use crate::resources::spec::gateway::{self, ClientCertValidation, GatewaySpec, LabelSelector};
 use crate::resources::{
-    Certificate, CertificateLoader, GATEWAY_API_GROUP, Hostname, Kind, Lenient, Name, Object, Objects,
+    Certificate, CertificateLoader, GATEWAY_API_GROUP, Hostname, Kind, Lenient, Name, Objects, ParsedObject,
     Problem, origin, unsupported,
 };
 
@@ -12,14 +12,14 @@ use crate::resources::{
 const ROUTE_KINDS: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
 
 /// The label that holds the name of a namespace.
-const NAME_LABEL: &str = "kubernetes.io/metadata.name";
+const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// A validated listener of a Gateway or `ListenerSet`.
 #[derive(Debug, Default)]
 pub(crate) struct Listener {
     pub(crate) name: String,
     /// The index of the listener's `ListenerSet` in the Gateway; `None` for the Gateway's own listeners.
-    pub(crate) set_index: Option<usize>,
+    pub(crate) listener_set_index: Option<usize>,
     pub(crate) port: u16,
     /// The protocol, or `None` if Weir does not support it.
     pub(crate) protocol: Option<Protocol>,
@@ -38,7 +38,7 @@ pub(crate) struct Listener {
     /// Whether the hostname overlaps that of another HTTPS listener on the port, so that clients may reuse a connection for
     /// both.
     pub(crate) has_host_overlap: bool,
-    pub(crate) allowed_namespaces: Namespaces,
+    pub(crate) allowed_namespaces: AllowedNamespaces,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +49,7 @@ pub(crate) enum Protocol {
 
 /// The namespaces from which routes or `ListenerSet`s may attach to an object.
 #[derive(Debug, Default)]
-pub(crate) enum Namespaces {
+pub(crate) enum AllowedNamespaces {
     All,
     /// Only the object's own namespace.
     Same,
@@ -59,10 +59,10 @@ pub(crate) enum Namespaces {
 }
 
 /// Reads the listeners of `owner`, which is `gateway` or one of its `ListenerSet`s.
-pub(crate) fn listeners(
+pub(crate) fn read_listeners(
     specs: &[Lenient<gateway::Listener>],
     owner: (Kind, &Name),
-    gateway: &Object<'_, GatewaySpec>,
+    gateway: &ParsedObject<'_, GatewaySpec>,
     keychain: CertificateLoader<'_>,
     notes: &mut Vec<String>,
 ) -> Vec<Listener> {
@@ -84,7 +84,7 @@ pub(crate) fn listeners(
 fn listener(
     spec: &gateway::Listener,
     owner: (Kind, &str),
-    parent: &Object<'_, GatewaySpec>,
+    parent: &ParsedObject<'_, GatewaySpec>,
     keychain: CertificateLoader<'_>,
 ) -> Listener {
     let protocol = match spec.protocol.as_str() {
@@ -112,12 +112,12 @@ fn listener(
         hostname: hostname.unwrap_or_default(),
         route_kinds: kinds,
         rejection,
-        allowed_namespaces: Namespaces::read(&spec.allowed_routes.namespaces, "Same"),
+        allowed_namespaces: AllowedNamespaces::read(&spec.allowed_routes.namespaces, "Same"),
         ..Listener::default()
     };
     if protocol == Some(Protocol::Https) {
         let namespace = &parent.name.namespace;
-        listener.certificates = certificates(&spec.tls, owner, keychain, &mut unresolved);
+        listener.certificates = load_certificates(&spec.tls, owner, keychain, &mut unresolved);
         if spec.tls.mode.as_deref().is_some_and(|mode| mode != "Terminate") {
             let message = "HTTPS listeners require TLS termination; set `tls.mode: Terminate`";
             listener.rejection = Some(unsupported(message));
@@ -159,7 +159,7 @@ fn kinds(named: &[gateway::GroupKind], protocol: Option<Protocol>) -> (Vec<Kind>
     (kinds, problem)
 }
 
-fn certificates(
+fn load_certificates(
     tls: &gateway::ListenerTls,
     owner: (Kind, &str),
     keychain: CertificateLoader<'_>,
@@ -180,7 +180,7 @@ fn certificates(
 }
 
 /// Returns the client certificate validation for `port`, if any.
-fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation> {
+fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientCertValidation> {
     let frontend = &spec.tls.frontend;
     let per_port = frontend.per_port.iter().find(|one| one.port == port);
     let tls = per_port.map_or(&frontend.default, |one| &one.tls);
@@ -193,7 +193,7 @@ fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation>
 /// The mode is unsupported or no CA certificate is valid. The listener is then not accepted, because it would admit all clients
 /// or none.
 fn client_ca(
-    validation: &ClientValidation,
+    validation: &ClientCertValidation,
     namespace: &str,
     keychain: CertificateLoader<'_>,
     unresolved: &mut Option<Problem>,
@@ -235,7 +235,7 @@ pub(super) fn mark_conflicts(listeners: &mut [Listener]) {
 }
 
 /// Marks the HTTPS listeners that share a port and some hosts with another one.
-pub(super) fn mark_overlaps(listeners: &mut [Listener]) {
+pub(super) fn mark_host_overlaps(listeners: &mut [Listener]) {
     let is_secure = |one: &Listener| one.protocol == Some(Protocol::Https);
     for index in 0..listeners.len() {
         let listener = &listeners[index];
@@ -262,14 +262,14 @@ impl Listener {
 }
 
 /// Returns the labels of a namespace. They include its name label even if the Namespace object cannot be read.
-fn labels(namespace: &str, objects: &Objects) -> BTreeMap<String, String> {
+fn namespace_labels(namespace: &str, objects: &Objects) -> BTreeMap<String, String> {
     let metadata = objects.metadata(Kind::Namespace, &Name::new("", namespace));
     let mut labels = metadata.unwrap_or_default().labels;
-    labels.insert(NAME_LABEL.to_owned(), namespace.to_owned());
+    labels.insert(NAMESPACE_NAME_LABEL.to_owned(), namespace.to_owned());
     labels
 }
 
-impl Namespaces {
+impl AllowedNamespaces {
     /// Whether objects in `namespace` may attach to `owner`.
     pub(crate) fn allows(&self, namespace: &str, owner: &Name, objects: &Objects) -> bool {
         match self {
@@ -279,8 +279,8 @@ impl Namespaces {
                 // If the Namespace cannot be read, the absence of a label proves nothing.
                 let is_known = objects.get(Kind::Namespace, &Name::new("", namespace)).is_some();
                 let mut expressions = selector.match_expressions.iter();
-                (is_known || expressions.all(|one| one.key == NAME_LABEL))
-                    && selector.selects(&labels(namespace, objects))
+                (is_known || expressions.all(|one| one.key == NAMESPACE_NAME_LABEL))
+                    && selector.selects(&namespace_labels(namespace, objects))
             }
             Self::None => false,
         }

@@ -32,4 +32,4 @@ pub(crate) use gateways::{Gateway, INGRESS_GATEWAY};
 pub(crate) use listeners::Listener;
 pub(crate) use route_status::route_status;
 pub(crate) use services::{NGINX_SETTINGS_ANNOTATION, ServiceState};
-pub(crate) use tenancy::{HostOwners, Tenancy};
+pub(crate) use tenancy::{HostOwners, HostSharingPolicy};

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::attachment::Attachment;
 use super::gateways::Gateway;
 use crate::options::Options;
-use crate::report::{Condition, Status, StatusEntry, multi_controller_status};
+use crate::report::{Condition, StatusEntry, StatusUpdate, multi_controller_status};
 use crate::resources::unsupported;
 use crate::route_model::Route;
 
@@ -15,18 +15,18 @@ pub(crate) fn route_status(
     attachments: &[Attachment],
     gateways: &[Gateway<'_>],
     options: &Options,
-) -> Option<Status<Value>> {
+) -> Option<StatusUpdate<Value>> {
     let conditions = |attachment: &Attachment| {
-        let rejection = attachment.listeners.as_ref().err().or(route.rejection());
+        let rejection = attachment.listener_indexes.as_ref().err().or(route.rejection());
         let mut conditions = vec![
             Condition::new("Accepted", rejection),
             Condition::new("ResolvedRefs", route.unresolved_ref.as_ref()),
         ];
-        conditions.extend(partially_invalid(route).filter(|_| rejection.is_none()));
+        conditions.extend(partially_invalid_condition(route).filter(|_| rejection.is_none()));
         conditions
     };
     let entries = attachments.iter().map(|attachment| StatusEntry {
-        controller: gateways[attachment.gateway_index].controller.clone(),
+        controller: gateways[attachment.gateway_index].controller_name.clone(),
         reference: json!(attachment.parent),
         conditions: conditions(attachment),
     });
@@ -41,7 +41,7 @@ pub(crate) fn route_status(
 }
 
 /// Returns the `PartiallyInvalid` condition if some rules of the route are dropped.
-fn partially_invalid(route: &Route<'_>) -> Option<Condition> {
+fn partially_invalid_condition(route: &Route<'_>) -> Option<Condition> {
     let rules = route.rules.iter();
     let broken = rules.filter_map(|rule| Some((&rule.label, rule.problem.as_ref()?)));
     let messages: Vec<_> = broken

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::actions::RuleContext;
-use crate::backend::Resolver;
+use crate::backend::BackendResolver;
 use crate::kong;
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec, Timeouts};
 use crate::resources::{
-    Hostname, Kind, Lenient, Object, Objects, Problem, is_alphanumeric_or, origin, unsupported,
+    Hostname, Kind, Lenient, Objects, ParsedObject, Problem, is_alphanumeric_or, origin, unsupported,
 };
 use crate::route_model::{Action, Match, Route, Rule, validate_rules};
 
@@ -21,14 +21,14 @@ struct RuleParts<'r> {
 }
 
 /// Reads all `HTTPRoute`s and `GRPCRoute`s, in order of precedence.
-pub(crate) fn read<'o>(
+pub(crate) fn read_routes<'o>(
     objects: &'o Objects,
-    backends: Resolver<'_>,
+    backends: BackendResolver<'_>,
     notes: &mut Vec<String>,
 ) -> Vec<Route<'o>> {
     let mut routes = Vec::new();
     for object in objects.parse_each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
-        routes.push(route(Kind::HttpRoute, object, backends, |rule| RuleParts {
+        routes.push(read_route(Kind::HttpRoute, object, backends, |rule| RuleParts {
             name: rule.name.as_deref(),
             matches: rule.matches.iter().map(Match::from_http).collect(),
             filters: &rule.filters,
@@ -37,7 +37,7 @@ pub(crate) fn read<'o>(
         }));
     }
     for object in objects.parse_each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
-        routes.push(route(Kind::GrpcRoute, object, backends, |rule| RuleParts {
+        routes.push(read_route(Kind::GrpcRoute, object, backends, |rule| RuleParts {
             name: rule.name.as_deref(),
             matches: rule.matches.iter().map(Match::from_grpc).collect(),
             filters: &rule.filters,
@@ -54,10 +54,10 @@ pub(crate) fn read<'o>(
     routes
 }
 
-fn route<'o, R: Default + Clone>(
+fn read_route<'o, R: Default + Clone>(
     kind: Kind,
-    object: Object<'o, RouteSpec<R>>,
-    backends: Resolver<'_>,
+    object: ParsedObject<'o, RouteSpec<R>>,
+    backends: BackendResolver<'_>,
     parts: impl Fn(&R) -> RuleParts<'_>,
 ) -> Route<'o> {
     let origin = origin(kind, object.name);
@@ -77,7 +77,7 @@ fn route<'o, R: Default + Clone>(
             Lenient::Valid(rule) => {
                 let parts = parts(rule);
                 let referred = parts.backends.iter();
-                services.extend(referred.map(|one| one.backend.target(&object.name.namespace)));
+                services.extend(referred.map(|one| one.backend.target_name(&object.name.namespace)));
                 read_rule(&parts, context, &mut unresolved)
             }
             // The matches of an unreadable rule are unknown.
@@ -106,7 +106,7 @@ fn route<'o, R: Default + Clone>(
         host_ranks: BTreeMap::new(),
         rules,
         unresolved_ref: unresolved.into_iter().next(),
-        services,
+        referenced_services: services,
         warnings: Vec::new(),
     };
     kong::apply_annotations(&mut route);
@@ -137,6 +137,6 @@ fn read_rule(parts: &RuleParts<'_>, context: RuleContext<'_>, unresolved: &mut V
 fn invalid_rule(matches: Vec<Match>, context: RuleContext<'_>, problem: Problem) -> Rule {
     Rule {
         problem: Some(problem),
-        ..Rule::new(String::new(), matches, Action::error(context.error_status()))
+        ..Rule::new(String::new(), matches, Action::error(context.no_backend_status()))
     }
 }

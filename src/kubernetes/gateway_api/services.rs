@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use super::gateways::{Gateway, INGRESS_GATEWAY};
 use crate::options::Options;
-use crate::report::UnenforcedSet;
+use crate::report::UnenforcedMessages;
 use crate::resources::spec::core::{LoadBalancerIngress, Service};
-use crate::resources::{Kind, Name, ObjectKey, Objects, matches_wildcard, shorten_to_label, with_hash};
+use crate::resources::{Kind, Name, ObjectKey, Objects, matches_wildcard, shorten_to_dns_label, with_hash};
 
 /// The pod ports available to Gateways: above Weir's own ports, and below Linux's ephemeral range.
-const POD_PORTS: RangeInclusive<u16> = 10_000..=32_767;
+const GATEWAY_POD_PORT_RANGE: RangeInclusive<u16> = 10_000..=32_767;
 
 /// The annotation with the namespace and name of a Service's Gateway.
 const GATEWAY_ANNOTATION: &str = "weir-gateway.github.io/gateway";
@@ -29,9 +29,9 @@ pub(crate) struct ServiceState {
     /// The Service's addresses.
     pub(crate) addresses: Vec<LoadBalancerIngress>,
     /// Whether the addresses are cluster IPs, because the Service has no load balancer.
-    pub(crate) is_internal: bool,
+    pub(crate) lacks_load_balancer: bool,
     /// The Service's target ports that this pod cannot use for the Gateway.
-    pub(crate) blocked_ports: Vec<u16>,
+    pub(crate) unusable_target_ports: Vec<u16>,
 }
 
 /// Returns the Service state of each of `gateways`, in order. Existing port mappings are kept, so that no client reaches the
@@ -56,7 +56,7 @@ pub(crate) fn service_states(
     let recorded = |service: &Service| {
         let ports = service.spec.ports.iter();
         let pairs = ports.filter_map(|one| Some((one.port, one.target_port_number()?)));
-        let pairs = pairs.filter(|(_, pod_port)| POD_PORTS.contains(pod_port));
+        let pairs = pairs.filter(|(_, pod_port)| GATEWAY_POD_PORT_RANGE.contains(pod_port));
         pairs.collect::<BTreeMap<_, _>>()
     };
     // Includes obsolete Services, which send traffic to their ports until they are deleted.
@@ -73,14 +73,14 @@ pub(crate) fn service_states(
         let blocked_ports = ports.values().filter(is_reserved).copied().collect();
         ports.retain(|_, pod_port| assigned.insert(*pod_port));
         ServiceState {
-            blocked_ports,
+            unusable_target_ports: blocked_ports,
             ports,
             addresses: service.map(addresses).unwrap_or_default(),
-            is_internal: service.is_some_and(|service| service.spec.r#type != "LoadBalancer"),
+            lacks_load_balancer: service.is_some_and(|service| service.spec.r#type != "LoadBalancer"),
         }
     });
     let mut states: Vec<_> = states.collect();
-    let mut free = POD_PORTS;
+    let mut free = GATEWAY_POD_PORT_RANGE;
     for (gateway, state) in gateways.iter().zip(&mut states) {
         for port in gateway_ports(gateway) {
             if state.ports.contains_key(&port) {
@@ -120,10 +120,10 @@ pub(crate) fn report_blocked_ports(
     gateways: &[Gateway<'_>],
     states: &[ServiceState],
     options: &Options,
-    gaps: &mut UnenforcedSet,
+    gaps: &mut UnenforcedMessages,
 ) {
     for (gateway, state) in gateways.iter().zip(states) {
-        for port in &state.blocked_ports {
+        for port in &state.unusable_target_ports {
             let service = Name::new(&*options.namespace, service_name(gateway.object.name, options));
             let message = format!(
                 "its target port {port} is already in use on this pod, so clients do not reach the Gateway's routes here; free the port"
@@ -134,7 +134,7 @@ pub(crate) fn report_blocked_ports(
 }
 
 /// Returns the desired Service of `gateway`, or `None` if it has no port.
-pub(crate) fn service(
+pub(crate) fn desired_service(
     gateway: &Gateway<'_>,
     state: &ServiceState,
     nginx_settings: Option<&str>,
@@ -147,7 +147,7 @@ pub(crate) fn service(
     let infrastructure = &gateway.object.spec.infrastructure;
     let mut labels = infrastructure.labels.clone();
     labels.retain(|key, _| is_allowed_metadata_key(key, options));
-    let gateway_name = shorten_to_label(name.name.trim_end_matches('_'));
+    let gateway_name = shorten_to_dns_label(name.name.trim_end_matches('_'));
     labels.insert("gateway.networking.k8s.io/gateway-name".to_owned(), gateway_name);
     labels.extend(options.service_labels());
     let mut annotations = options.service_annotations.clone();
@@ -207,7 +207,7 @@ pub(crate) fn ignored_metadata_warning(
 }
 
 /// Returns the name of the Service that all Ingresses share.
-pub(crate) fn ingress_service(options: &Options) -> Name {
+pub(crate) fn ingress_service_name(options: &Options) -> Name {
     let gateway = Name::new(&*options.namespace, INGRESS_GATEWAY);
     Name::new(&*options.namespace, service_name(&gateway, options))
 }

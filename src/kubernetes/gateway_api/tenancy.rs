@@ -9,12 +9,12 @@ use crate::resources::Hostname;
 use crate::route_model::Route;
 
 /// The operator's rules for hosts that objects of several namespaces use.
-pub(crate) struct Tenancy {
+pub(crate) struct HostSharingPolicy {
     shared_hosts: Vec<Hostname>,
     pub(crate) has_exclusive_hosts: bool,
 }
 
-impl Tenancy {
+impl HostSharingPolicy {
     pub(crate) fn new(options: &Options) -> Self {
         let read = |text: &String| Hostname::parse(text).or((text == "*").then_some(Hostname::Any));
         Self {
@@ -25,7 +25,7 @@ impl Tenancy {
 
     /// Returns the tenant of `namespace` on `host`: the namespace itself or, on a shared host, the empty string for all
     /// namespaces.
-    pub(crate) fn tenant<'n>(&self, host: &Hostname, namespace: &'n str) -> &'n str {
+    pub(crate) fn tenant_on_host<'n>(&self, host: &Hostname, namespace: &'n str) -> &'n str {
         if self.shared_hosts.iter().any(|shared| shared.covers(host)) {
             ""
         } else {
@@ -34,11 +34,11 @@ impl Tenancy {
     }
 
     /// Returns the tenant of `namespace` on the `host` of an Ingress rule.
-    pub(crate) fn tenant_by_name<'n>(&self, host: &str, namespace: &'n str) -> &'n str {
+    pub(crate) fn tenant_on_host_name<'n>(&self, host: &str, namespace: &'n str) -> &'n str {
         if self.shared_hosts.is_empty() {
             return namespace;
         }
-        self.tenant(&Hostname::parse(host).unwrap_or(Hostname::Any), namespace)
+        self.tenant_on_host(&Hostname::parse(host).unwrap_or(Hostname::Any), namespace)
     }
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct HostOwners<'n>(BTreeMap<Hostname, &'n str>);
 
 impl<'n> HostOwners<'n> {
     /// Returns the owner of `host`, or else of the nearest wildcard that covers it, if that is a tenant other than `tenant`.
-    pub(crate) fn other_owner(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
+    pub(crate) fn conflicting_owner(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
         let wildcards = host.covering_wildcards();
         let owner = std::iter::once(host)
             .chain(&wildcards)
@@ -59,19 +59,19 @@ impl<'n> HostOwners<'n> {
     }
 
     pub(crate) fn claim(&mut self, host: Hostname, tenant: &'n str) {
-        if self.other_owner(&host, tenant).is_none() {
+        if self.conflicting_owner(&host, tenant).is_none() {
             self.0.entry(host).or_insert(tenant);
         }
     }
 }
 
 /// Removes from each route the hostnames that an older route of another namespace has on the same Gateway.
-pub(crate) fn reserve_hosts(
+pub(crate) fn enforce_host_ownership(
     routes: &mut [Route<'_>],
     (gateways, attachments): (&[Gateway<'_>], &[Vec<Attachment>]),
     options: &Options,
 ) {
-    let tenancy = Tenancy::new(options);
+    let tenancy = HostSharingPolicy::new(options);
     let mut owners: Vec<_> = gateways.iter().map(|_| HostOwners::default()).collect();
     let mut by_age: Vec<_> = routes.iter_mut().zip(attachments).collect();
     by_age.sort_by_cached_key(|(route, _)| (route.metadata.creation_timestamp.clone(), route.name));
@@ -80,19 +80,19 @@ pub(crate) fn reserve_hosts(
         for written in std::mem::take(&mut route.hostnames) {
             let mut hosts = Vec::new();
             for attachment in attachments {
-                let listeners = attachment.listeners.iter().flatten();
+                let listeners = attachment.listener_indexes.iter().flatten();
                 let listeners = listeners.map(|index| &gateways[attachment.gateway_index].listeners[*index]);
                 let served = listeners.filter_map(|listener| written.intersection(&listener.hostname));
                 hosts.extend(served.map(|host| {
                     (
                         attachment.gateway_index,
                         host.clone(),
-                        tenancy.tenant(host, namespace),
+                        tenancy.tenant_on_host(host, namespace),
                     )
                 }));
             }
             let conflict = hosts.iter().find_map(|(gateway, host, tenant)| {
-                Some((host, owners[*gateway].other_owner(host, tenant)?))
+                Some((host, owners[*gateway].conflicting_owner(host, tenant)?))
             });
             if let Some((host, owner)) = conflict {
                 route.warnings.push(format!(

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use super::attachment::Attachment;
 use super::gateways::{Gateway, INGRESS_GATEWAY};
-use super::services::ingress_service;
+use super::services::ingress_service_name;
 use crate::backend::{TlsPolicies, TlsPolicy, is_service};
 use crate::options::Options;
-use crate::report::{ANCESTORS_MAX, Condition, Status, StatusEntry, multi_controller_status};
+use crate::report::{ANCESTORS_MAX, Condition, StatusEntry, StatusUpdate, multi_controller_status};
 use crate::resources::{GATEWAY_API_GROUP, Kind, Name};
 use crate::route_model::Route;
 
@@ -18,13 +18,13 @@ fn policy_status<'g>(
     policy: &TlsPolicy<'_>,
     gateways: impl Iterator<Item = &'g Gateway<'g>>,
     options: &Options,
-) -> Option<Status<Value>> {
+) -> Option<StatusUpdate<Value>> {
     let entries = gateways.take(ANCESTORS_MAX).map(|gateway| {
         let name = gateway.object.name;
         // The Gateway of the Ingresses is not a Kubernetes object, so their Service represents it.
         let (group, kind, name, controller) = match name.name == INGRESS_GATEWAY {
-            true => ("", "Service", &ingress_service(options), &options.controller),
-            false => (GATEWAY_API_GROUP, "Gateway", name, &gateway.controller),
+            true => ("", "Service", &ingress_service_name(options), &options.controller),
+            false => (GATEWAY_API_GROUP, "Gateway", name, &gateway.controller_name),
         };
         let ancestor = json!({"group": group, "kind": kind, "namespace": name.namespace, "name": name.name});
         let conditions = vec![
@@ -50,12 +50,12 @@ impl TlsPolicies<'_> {
         attachments: &[Vec<Attachment>],
         gateways: &[Gateway<'_>],
         options: &Options,
-    ) -> Vec<Status<Value>> {
+    ) -> Vec<StatusUpdate<Value>> {
         let mut ancestors = BTreeMap::<&Name, BTreeSet<usize>>::new();
         for (route, attachments) in routes.iter().zip(attachments) {
-            let indexes = attachments.iter().filter(|one| one.listeners.is_ok());
+            let indexes = attachments.iter().filter(|one| one.listener_indexes.is_ok());
             let indexes: Vec<usize> = indexes.map(|attachment| attachment.gateway_index).collect();
-            for service in &route.services {
+            for service in &route.referenced_services {
                 ancestors.entry(service).or_default().extend(&indexes);
             }
         }

@@ -16,13 +16,13 @@ pub(crate) const REPLACEABLE_CONTROLLERS: [(&str, &str); 2] = [
 pub(crate) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
 
 /// The adopted IngressClasses, each with the controller whose behavior applies.
-pub(super) struct Classes {
-    by_name: BTreeMap<String, &'static str>,
+pub(super) struct ManagedIngressClasses {
+    controller_by_class: BTreeMap<String, &'static str>,
     /// The controller for Ingresses without a class.
     default_controller: Option<&'static str>,
 }
 
-impl Classes {
+impl ManagedIngressClasses {
     pub(super) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
         let others = REPLACEABLE_CONTROLLERS
             .into_iter()
@@ -48,13 +48,15 @@ impl Classes {
             }
         }
         Self {
-            by_name,
+            controller_by_class: by_name,
             default_controller: default,
         }
     }
 
     /// Returns the controller whose behavior applies to `class`, or `None` if Weir does not adopt it.
-    pub(super) fn controller(&self, class: Option<&str>) -> Option<&'static str> {
-        class.map_or(self.default_controller, |class| self.by_name.get(class).copied())
+    pub(super) fn emulated_controller(&self, class: Option<&str>) -> Option<&'static str> {
+        class.map_or(self.default_controller, |class| {
+            self.controller_by_class.get(class).copied()
+        })
     }
 }

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_config::document::Item;
 
-use super::passthrough::Passthrough;
-use super::resource::{Ingress, is_root};
-use crate::gateway_api::Tenancy;
+use super::passthrough::HostTlsPassthrough;
+use super::resource::{Ingress, is_root_path};
+use crate::gateway_api::HostSharingPolicy;
 use crate::resources::spec::ingress::IngressPath;
 use crate::resources::{Hostname, Name};
 
@@ -20,12 +20,12 @@ struct MergeGroup<'i> {
     namespace: &'i str,
 }
 
-type Groups<'i> = BTreeMap<MergeGroup<'i>, HostSettings<'i>>;
+type HostSettingsByGroup<'i> = BTreeMap<MergeGroup<'i>, HostSettings<'i>>;
 
 /// All hosts of the Ingresses, by name.
 pub(crate) struct Hosts<'i> {
-    by_name: BTreeMap<&'i str, Groups<'i>>,
-    tenancy: &'i Tenancy,
+    by_name: BTreeMap<&'i str, HostSettingsByGroup<'i>>,
+    tenancy: &'i HostSharingPolicy,
 }
 
 /// The settings of one host, for one group.
@@ -33,7 +33,7 @@ pub(crate) struct Hosts<'i> {
 pub(crate) struct HostSettings<'i> {
     /// The age rank of the host's oldest Ingress, and of its oldest one with TLS. Lower is older.
     age_rank: Option<usize>,
-    tls_age_rank: Option<usize>,
+    oldest_tls_ingress_rank: Option<usize>,
     tenant: &'i str,
     /// The oldest Ingress of another namespace that used the host first.
     pub(crate) older_ingress: Option<&'i Name>,
@@ -47,11 +47,11 @@ pub(crate) struct HostSettings<'i> {
     /// Whether some paths of the host may redirect to HTTPS.
     pub(crate) may_redirect: bool,
     /// The reason why all paths of the host are closed.
-    pub(crate) closed_reason: Option<String>,
+    pub(crate) fail_closed_reason: Option<String>,
     pub(crate) aliases: Vec<Hostname>,
     /// The redirect of `app-root`.
-    pub(crate) app_root: Option<&'i Item>,
-    pub(crate) passthrough: Passthrough<'i>,
+    pub(crate) app_root_redirect: Option<&'i Item>,
+    pub(crate) passthrough: HostTlsPassthrough<'i>,
     /// The host's paths as written, with their lengths, which order regular expressions.
     paths: BTreeSet<(usize, &'i str)>,
     /// The oldest Ingress with each path, by [`path_owner_key`].
@@ -67,7 +67,7 @@ pub(crate) struct HostSettings<'i> {
 
 impl<'i> Hosts<'i> {
     /// Merges `ingresses`, which are sorted oldest first.
-    pub(crate) fn new(ingresses: &'i [Ingress<'i>], tenancy: &'i Tenancy) -> Self {
+    pub(crate) fn new(ingresses: &'i [Ingress<'i>], tenancy: &'i HostSharingPolicy) -> Self {
         let mut hosts = Self {
             by_name: BTreeMap::new(),
             tenancy,
@@ -75,11 +75,11 @@ impl<'i> Hosts<'i> {
         for ingress in ingresses {
             for rule in &ingress.object.spec.rules {
                 let host = hosts.entry(ingress, &rule.host);
-                host.add(ingress, &rule.host, &rule.http.paths);
+                host.add_ingress(ingress, &rule.host, &rule.http.paths);
             }
             if ingress.object.spec.default_backend.is_some() {
                 for (_, name) in ingress.default_backend_hosts() {
-                    hosts.entry(ingress, name).add(ingress, name, &[]);
+                    hosts.entry(ingress, name).add_ingress(ingress, name, &[]);
                 }
             }
         }
@@ -87,7 +87,7 @@ impl<'i> Hosts<'i> {
         hosts.share_access_controls(ingresses);
         hosts.drop_taken_aliases();
         for (name, groups) in hosts.by_name.iter_mut().filter(|(_, groups)| groups.len() > 1) {
-            inherit_from_older(name, groups);
+            inherit_from_older_groups(name, groups);
             assign_unmatched_requests(groups);
         }
         hosts
@@ -95,21 +95,23 @@ impl<'i> Hosts<'i> {
 
     /// Whether another Ingress serves the host `name`, which disables the redirect of `ingress` from that host. Newer Ingresses
     /// of other namespaces do not count.
-    pub(crate) fn cancels_redirect(&self, ingress: &Ingress<'_>, name: &str) -> bool {
-        let tenant = self.tenancy.tenant_by_name(name, &ingress.object.name.namespace);
+    pub(crate) fn is_redirect_source_taken(&self, ingress: &Ingress<'_>, name: &str) -> bool {
+        let tenant = self
+            .tenancy
+            .tenant_on_host_name(name, &ingress.object.name.namespace);
         let mut hosts = self.by_name.get(name).into_iter().flat_map(BTreeMap::values);
         hosts.any(|host| host.tenant == tenant || host.age_rank.is_some_and(|age| age < ingress.age_rank))
     }
 
     /// Returns the settings of the host `name` for the group of `ingress`.
     pub(crate) fn get(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<&HostSettings<'i>> {
-        self.by_name.get(name)?.get(&self.group(ingress, name))
+        self.by_name.get(name)?.get(&self.merge_group(ingress, name))
     }
 
-    fn group(&self, ingress: &'i Ingress<'i>, name: &str) -> MergeGroup<'i> {
-        let (is_nginx, namespace) = (ingress.options.is_nginx, &*ingress.object.name.namespace);
+    fn merge_group(&self, ingress: &'i Ingress<'i>, name: &str) -> MergeGroup<'i> {
+        let (is_nginx, namespace) = (ingress.options.is_nginx_class, &*ingress.object.name.namespace);
         let namespace = if is_nginx {
-            self.tenancy.tenant_by_name(name, namespace)
+            self.tenancy.tenant_on_host_name(name, namespace)
         } else {
             namespace
         };
@@ -117,8 +119,10 @@ impl<'i> Hosts<'i> {
     }
 
     fn entry(&mut self, ingress: &'i Ingress<'i>, name: &'i str) -> &mut HostSettings<'i> {
-        let group = self.group(ingress, name);
-        let tenant = self.tenancy.tenant_by_name(name, &ingress.object.name.namespace);
+        let group = self.merge_group(ingress, name);
+        let tenant = self
+            .tenancy
+            .tenant_on_host_name(name, &ingress.object.name.namespace);
         let host = self.by_name.entry(name).or_default().entry(group).or_default();
         host.tenant = tenant;
         host
@@ -134,7 +138,8 @@ impl<'i> Hosts<'i> {
             };
             for (group, host) in groups {
                 let applies = |(other, wildcard): (&MergeGroup<'_>, &HostSettings<'_>)| {
-                    let is_trusted = host.tenant.is_empty() || wildcard.tls_age_rank < host.age_rank;
+                    let is_trusted =
+                        host.tenant.is_empty() || wildcard.oldest_tls_ingress_rank < host.age_rank;
                     wildcard.has_tls && (other == group || (group.is_nginx && other.is_nginx && is_trusted))
                 };
                 covered.extend(wildcards.iter().any(applies).then_some((*name, *group)));
@@ -153,15 +158,15 @@ impl<'i> Hosts<'i> {
         for ingress in ingresses {
             let namespace = &*ingress.object.name.namespace;
             for rule in &ingress.object.spec.rules {
-                let local = self.group(ingress, &rule.host);
-                let tenant = self.tenancy.tenant_by_name(&rule.host, namespace);
+                let local = self.merge_group(ingress, &rule.host);
+                let tenant = self.tenancy.tenant_on_host_name(&rule.host, namespace);
                 let Some(groups) = self.by_name.get_mut(&*rule.host) else {
                     continue;
                 };
                 if ingress.may_restrict_access() {
                     let others = groups.iter_mut().filter(|(group, _)| **group != local);
                     let others = others.filter(|(_, host)| host.tenant == tenant);
-                    others.for_each(|(_, host)| host.passthrough.add_protected(ingress));
+                    others.for_each(|(_, host)| host.passthrough.add_protected_ingress(ingress));
                 }
                 // A namespace that moves an Ingress from ingress-nginx to another class keeps the settings of the host.
                 let is_nginx = false;
@@ -170,12 +175,12 @@ impl<'i> Hosts<'i> {
                     (local.is_nginx, groups.get(&keys[0]), groups.get(&keys[1]))
                 {
                     let has_patterns = nginx.has_regex_paths || other.has_regex_paths;
-                    let closed = nginx.closed_reason.clone();
-                    let closed = closed.or_else(|| other.closed_reason.clone());
+                    let closed = nginx.fail_closed_reason.clone();
+                    let closed = closed.or_else(|| other.fail_closed_reason.clone());
                     for key in keys {
                         groups.entry(key).and_modify(|host| {
                             host.has_regex_paths = has_patterns;
-                            host.closed_reason.clone_from(&closed);
+                            host.fail_closed_reason.clone_from(&closed);
                         });
                     }
                 }
@@ -203,7 +208,7 @@ impl<'i> Hosts<'i> {
 }
 
 /// Copies the settings of each namespace to the namespaces that started to use the host `name` later.
-fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
+fn inherit_from_older_groups<'i>(name: &str, groups: &mut HostSettingsByGroup<'i>) {
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
     for (group, host) in groups.iter_mut().filter(|(_, host)| host.age_rank.is_some()) {
         let hosts = by_tenant.entry(host.tenant).or_default();
@@ -216,7 +221,7 @@ fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
         for (is_nginx, host) in &mut hosts {
             (host.older_ingress, host.older_has_tls, host.passthrough_owner) =
                 (older.older_ingress, older.older_has_tls, older.passthrough_owner);
-            host.passthrough.older_host_owner = older.older_ingress;
+            host.passthrough.older_foreign_ingress = older.older_ingress;
             if *is_nginx {
                 host.inherit(&older);
             }
@@ -224,7 +229,7 @@ fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
         for (is_nginx, host) in hosts {
             older.older_ingress = older.older_ingress.or(host.oldest_ingress);
             older.older_has_tls |= host.has_tls;
-            let relay = host.passthrough.owner(name).ok().flatten();
+            let relay = host.passthrough.connection_owner(name).ok().flatten();
             older.passthrough_owner = older.passthrough_owner.or(relay);
             if is_nginx {
                 older.inherit(host);
@@ -234,7 +239,7 @@ fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
 }
 
 /// Leaves unmatched requests to the oldest tenant, and only if all of its Ingresses belong to ingress-nginx.
-fn assign_unmatched_requests(groups: &mut Groups<'_>) {
+fn assign_unmatched_requests(groups: &mut HostSettingsByGroup<'_>) {
     let has_other_class = groups
         .iter()
         .any(|(group, host)| host.age_rank.is_some() && host.older_ingress.is_none() && !group.is_nginx);
@@ -244,13 +249,13 @@ fn assign_unmatched_requests(groups: &mut Groups<'_>) {
 }
 
 impl<'i> HostSettings<'i> {
-    fn add(&mut self, ingress: &'i Ingress<'i>, name: &str, paths: &'i [IngressPath]) {
+    fn add_ingress(&mut self, ingress: &'i Ingress<'i>, name: &str, paths: &'i [IngressPath]) {
         let options = &ingress.options;
-        if let Some(annotation) = &options.host_closing_annotation {
+        if let Some(annotation) = &options.host_fail_closed_annotation {
             let owner = ingress.object.name;
             let reason =
                 || format!("`{annotation}` of Ingress `{owner}` may restrict access to the whole host");
-            self.closed_reason.get_or_insert_with(reason);
+            self.fail_closed_reason.get_or_insert_with(reason);
         }
         if options.canary.is_some() {
             for path in paths {
@@ -268,16 +273,20 @@ impl<'i> HostSettings<'i> {
             self.default_backend_owner.get_or_insert(ingress.object.name);
         }
         self.oldest_ingress = self.oldest_ingress.or(Some(ingress.object.name));
-        self.app_root = self.app_root.or(options.app_root.as_ref());
+        self.app_root_redirect = self.app_root_redirect.or(options.app_root_redirect.as_ref());
         self.paths
             .extend(paths.iter().map(|one| (one.path.len(), &*one.path)));
         self.has_catch_all |= ingress.object.spec.default_backend.is_some()
-            || paths.iter().any(|one| is_root(one) && one.path_type != "Exact");
-        self.passthrough.add(ingress, paths);
+            || paths
+                .iter()
+                .any(|one| is_root_path(one) && one.path_type != "Exact");
+        self.passthrough.add_ingress(ingress, paths);
         let is_rewritten = |path: &IngressPath| options.rewrite_target_for(path).is_some();
         self.has_regex_paths |= options.uses_regex || paths.iter().any(is_rewritten);
         self.has_tls |= ingress.has_tls_for(name);
-        self.tls_age_rank = self.tls_age_rank.or(self.has_tls.then_some(ingress.age_rank));
+        self.oldest_tls_ingress_rank = self
+            .oldest_tls_ingress_rank
+            .or(self.has_tls.then_some(ingress.age_rank));
         self.may_redirect |= self.has_tls || options.is_https_forced;
         if self.aliases.is_empty() {
             self.aliases.clone_from(&options.host_aliases);
@@ -296,13 +305,13 @@ impl<'i> HostSettings<'i> {
                 let (owner, owner_path) = self.path_owners.get(&path_owner_key(path))?;
                 // In other classes, the route table resolves equal paths, which may differ in their conditions.
                 let would_expose = owner_path.path_type != path.path_type && owner.may_restrict_access();
-                (ingress.options.is_nginx || would_expose).then_some(owner.object.name)
+                (ingress.options.is_nginx_class || would_expose).then_some(owner.object.name)
             }
             None => {
                 let root = self.path_owners.get(&("/", false));
                 let root = root.map(|(owner, _)| owner.object.name);
                 root.or(self.default_backend_owner)
-                    .filter(|_| ingress.options.is_nginx)
+                    .filter(|_| ingress.options.is_nginx_class)
             }
         };
         owner.filter(|owner| *owner != ingress.object.name)
@@ -313,8 +322,11 @@ impl<'i> HostSettings<'i> {
         self.has_regex_paths |= other.has_regex_paths;
         self.has_tls |= other.has_tls;
         self.may_redirect |= other.may_redirect;
-        self.closed_reason = self.closed_reason.take().or_else(|| other.closed_reason.clone());
-        self.app_root = other.app_root.or(self.app_root);
+        self.fail_closed_reason = self
+            .fail_closed_reason
+            .take()
+            .or_else(|| other.fail_closed_reason.clone());
+        self.app_root_redirect = other.app_root_redirect.or(self.app_root_redirect);
         if self.aliases.is_empty() {
             self.aliases.clone_from(&other.aliases);
         }
@@ -322,11 +334,11 @@ impl<'i> HostSettings<'i> {
 
     /// ingress-nginx turns the plain Prefix path `/a` into `/a/` and `/a`. Among regular expressions, the first is longer and so
     /// ranks higher. Returns whether any other path ranks between the two.
-    pub(crate) fn needs_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
+    pub(crate) fn needs_trailing_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
         let (options, path) = (&ingress.options, &*one.path);
         let is_plain =
             one.path_type == "Prefix" && !options.uses_regex && options.rewrite_target_for(one).is_none();
-        if !(options.is_nginx && self.has_regex_paths && is_plain) || path.ends_with('/') {
+        if !(options.is_nginx_class && self.has_regex_paths && is_plain) || path.ends_with('/') {
             return false;
         }
         let longer = format!("{path}/");
@@ -344,9 +356,10 @@ impl<'i> HostSettings<'i> {
     }
 
     /// Whether `ingress` must answer the requests that match no path. nginx never passes them on to a wildcard or catch-all host.
-    pub(crate) fn is_fallback(&self, ingress: &Ingress<'_>, name: &str) -> bool {
-        let is_needed = !name.is_empty() || self.app_root.is_some() || ingress.options.redirect.is_some();
-        ingress.options.is_nginx
+    pub(crate) fn handles_unmatched_requests(&self, ingress: &Ingress<'_>, name: &str) -> bool {
+        let is_needed =
+            !name.is_empty() || self.app_root_redirect.is_some() || ingress.options.redirect.is_some();
+        ingress.options.is_nginx_class
             && is_needed
             && !self.has_catch_all
             && self.oldest_ingress == Some(ingress.object.name)
@@ -361,6 +374,6 @@ impl<'i> HostSettings<'i> {
 /// Returns the text of `path` and whether it is exact. The types Prefix and ImplementationSpecific compete for the same
 /// requests.
 fn path_owner_key(path: &IngressPath) -> (&str, bool) {
-    let text = if is_root(path) { "/" } else { &path.path };
+    let text = if is_root_path(path) { "/" } else { &path.path };
     (text, path.path_type == "Exact")
 }

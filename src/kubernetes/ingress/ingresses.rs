@@ -6,19 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use weir_config::document::Item;
 
-use super::classes::Classes;
-use super::conflicts::{self, PathClaim, RouteDraft};
+use super::classes::ManagedIngressClasses;
+use super::conflicts::{self, PathPrecedence, RouteDraft};
 use super::hosts::Hosts;
 use super::resource::Ingress;
 use super::routes::RouteSource;
 use super::settings::IngressOptions;
 use super::{kong, nginx};
-use crate::backend::Resolver;
-use crate::gateway_api::{ServiceState, Tenancy};
-use crate::kong::Restrictions;
+use crate::backend::BackendResolver;
+use crate::gateway_api::{HostSharingPolicy, ServiceState};
+use crate::kong::RestrictingPluginLookup;
 use crate::limit_policy::LimitPolicies;
 use crate::options::{CLASS_ANNOTATION, Options};
-use crate::report::{Diagnostics, Status, Warnings};
+use crate::report::{Diagnostics, StatusUpdate, Warnings};
 use crate::resources::spec::ingress::IngressSpec;
 use crate::resources::spec::route::ParentRef;
 use crate::resources::{GATEWAY_API_GROUP, Hostname, Kind, Name, ObjectKey, Objects, origin};
@@ -30,8 +30,8 @@ const ESCAPED_SLASH_WARNING: &str = "with `routing.escaped_slashes: pass`, a req
 /// All Ingresses of Weir's classes, oldest first.
 pub(crate) struct Ingresses<'o> {
     pub(super) all: Vec<Ingress<'o>>,
-    pub(super) tenancy: Tenancy,
-    restrictions: Restrictions,
+    pub(super) tenancy: HostSharingPolicy,
+    restrictions: RestrictingPluginLookup,
 }
 
 impl<'o> Ingresses<'o> {
@@ -41,33 +41,33 @@ impl<'o> Ingresses<'o> {
         diagnostics: &mut Diagnostics,
         notes: &mut Vec<String>,
     ) -> Self {
-        let classes = Classes::read(objects, options, notes);
-        let restrictions = Restrictions::read(objects, options);
+        let classes = ManagedIngressClasses::read(objects, options, notes);
+        let restrictions = RestrictingPluginLookup::read(objects, options);
         let mut defaults = None;
         let mut all = Vec::new();
         for object in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
             let annotations = &object.metadata.annotations;
             let class = object.spec.ingress_class_name.as_ref();
             let class = class.or(annotations.get(CLASS_ANNOTATION));
-            let Some(controller) = classes.controller(class.map(String::as_str)) else {
+            let Some(controller) = classes.emulated_controller(class.map(String::as_str)) else {
                 continue;
             };
             let origin = origin(Kind::Ingress, object.name);
             let mut settings = IngressOptions {
                 // Kong redirects only if an annotation requests it.
                 https_redirect_status: Some(308).filter(|_| controller != "kong"),
-                is_kong: controller == "kong",
-                is_nginx: controller == "nginx",
+                is_kong_class: controller == "kong",
+                is_nginx_class: controller == "nginx",
                 ..IngressOptions::default()
             };
-            let read_defaults = || nginx::Defaults::read(objects, options, diagnostics);
+            let read_defaults = || nginx::ControllerDefaults::read(objects, options, diagnostics);
             let defaults = settings
-                .is_nginx
+                .is_nginx_class
                 .then(|| &*defaults.get_or_insert_with(read_defaults));
             let source = (&origin, &*object.name.namespace);
-            nginx::read(annotations, defaults, source, objects, &mut settings);
-            kong::read(annotations, &mut settings);
-            if options.passes_escaped_slashes && settings.is_protected() {
+            nginx::translate_annotations(annotations, defaults, source, objects, &mut settings);
+            kong::translate_annotations(annotations, &mut settings);
+            if options.passes_escaped_slashes && settings.has_access_control() {
                 settings.unenforced.push(ESCAPED_SLASH_WARNING.to_owned());
             }
             let key = (Kind::Ingress, object.name.clone());
@@ -86,7 +86,10 @@ impl<'o> Ingresses<'o> {
         }
         all.sort_by_cached_key(|one| {
             // Among Ingresses of equal age, ingress-nginx prefers the name that sorts last.
-            let reversed = one.options.is_nginx.then(|| Reverse(one.object.name.to_string()));
+            let reversed = one
+                .options
+                .is_nginx_class
+                .then(|| Reverse(one.object.name.to_string()));
             let created = one.object.metadata.creation_timestamp.clone();
             (created, reversed, one.object.name)
         });
@@ -95,7 +98,7 @@ impl<'o> Ingresses<'o> {
         }
         Self {
             all,
-            tenancy: Tenancy::new(options),
+            tenancy: HostSharingPolicy::new(options),
             restrictions,
         }
     }
@@ -104,12 +107,12 @@ impl<'o> Ingresses<'o> {
         self.all.is_empty()
     }
 
-    pub(crate) fn has_passthrough(&self) -> bool {
+    pub(crate) fn has_tls_passthrough(&self) -> bool {
         self.all.iter().any(|ingress| ingress.options.is_passthrough)
     }
 
     /// Returns the advisory messages, which do not describe a difference from the previous controller.
-    pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
+    pub(crate) fn advisory_messages(&self) -> impl Iterator<Item = (ObjectKey, String)> {
         self.all.iter().flat_map(|one| {
             let advisories = one.options.advisories.iter();
             advisories.map(|text| (one.key(), text.clone()))
@@ -130,7 +133,7 @@ impl<'o> Ingresses<'o> {
     /// Longer paths come first, as among the regex paths of ingress-nginx.
     pub(crate) fn routes(
         &self,
-        backends: Resolver<'_>,
+        backends: BackendResolver<'_>,
         (gateway, limits): (&Name, &LimitPolicies<'_>),
         diagnostics: &mut Diagnostics,
     ) -> (Vec<Route<'o>>, Warnings) {
@@ -145,7 +148,7 @@ impl<'o> Ingresses<'o> {
         let hosts = Hosts::new(&self.all, &self.tenancy);
         let (mut drafts, mut canaries_used) = (Vec::new(), BTreeSet::new());
         for ingress in self.all.iter().filter(|ingress| ingress.options.canary.is_none()) {
-            let (paths, shadowed) = ingress.paths(&hosts);
+            let (paths, shadowed) = ingress.served_paths(&hosts);
             for message in ingress.unenforced_messages(&paths, &shadowed) {
                 diagnostics.warn_unenforced(ingress.key(), message);
             }
@@ -153,8 +156,8 @@ impl<'o> Ingresses<'o> {
                 drafts.push(RouteDraft {
                     ingress,
                     source: role,
-                    rank,
-                    path_claim: claim,
+                    sort_key: rank,
+                    path_precedence: claim,
                     route,
                 });
             };
@@ -162,10 +165,10 @@ impl<'o> Ingresses<'o> {
                 ingress.report_passthrough(path, diagnostics);
                 let canary = path.path.and_then(|one| path.host.canary(one));
                 canaries_used.extend(canary.map(|(canary, _)| canary.object.name));
-                match ingress.route(path, backends, &parent) {
+                match ingress.build_route(path, backends, &parent) {
                     Ok((matched, route)) => {
-                        let claim = PathClaim::new(ingress, path, &matched);
-                        add(path.source(), ingress.rank(path), claim, route);
+                        let claim = PathPrecedence::new(ingress, path, &matched);
+                        add(path.source(), ingress.path_sort_key(path), claim, route);
                     }
                     Err(problem) => diagnostics.warn(ingress.key(), problem.message),
                 }
@@ -176,7 +179,7 @@ impl<'o> Ingresses<'o> {
             for (number, rule) in ingress.object.spec.rules.iter().enumerate() {
                 if let Some((host, rule)) = ingress.www_redirect(&rule.host, format!("{number}-www"))
                     && let Some(hostname) =
-                        Hostname::parse(&host).filter(|_| !hosts.cancels_redirect(ingress, &host))
+                        Hostname::parse(&host).filter(|_| !hosts.is_redirect_source_taken(ingress, &host))
                 {
                     let mut route = ingress.empty_route(vec![hostname], &parent);
                     route.rules.push(rule);
@@ -191,8 +194,8 @@ impl<'o> Ingresses<'o> {
             }
         }
         // The sort is stable: of equal paths the older Ingress is first.
-        drafts.sort_by(|one, other| other.rank.cmp(&one.rank));
-        conflicts::precedence::assign_tiers(&mut drafts, &self.tenancy);
+        drafts.sort_by(|one, other| other.sort_key.cmp(&one.sort_key));
+        conflicts::precedence::assign_precedence_tiers(&mut drafts, &self.tenancy);
         let advice = conflicts::shared_hosts::restrict_newer_paths(
             &mut drafts,
             (&self.tenancy, &self.restrictions),
@@ -206,20 +209,24 @@ impl<'o> Ingresses<'o> {
     }
 
     /// Returns the names of the Ingresses that may restrict access.
-    pub(crate) fn restricted_names(&self) -> BTreeSet<&'o Name> {
+    pub(crate) fn names_restricting_access(&self) -> BTreeSet<&'o Name> {
         let restricted = self.all.iter().filter(|ingress| ingress.may_restrict_access());
         restricted.map(|ingress| ingress.object.name).collect()
     }
 
     /// Returns the rate limit rules from annotations. `names` has the proxy routes of each Ingress.
-    pub(crate) fn limits(&self, names: &BTreeMap<&Name, Vec<&str>>, options: &Options) -> Vec<Item> {
+    pub(crate) fn rate_limit_rules(
+        &self,
+        names: &BTreeMap<&Name, Vec<&str>>,
+        options: &Options,
+    ) -> Vec<Item> {
         let mut rules = Vec::new();
         for ingress in &self.all {
             let Name { namespace, name } = ingress.object.name;
             let Some(routes) = names.get(ingress.object.name) else {
                 continue;
             };
-            for (label, item) in &ingress.options.limits {
+            for (label, item) in &ingress.options.rate_limit_rules {
                 let mut item = item.clone();
                 item.set("name", format!("ingress_{namespace}_{name}_{label}"));
                 item.put("route", Item::texts(&ingress.origin, routes));
@@ -235,7 +242,7 @@ impl<'o> Ingresses<'o> {
 
     /// Returns the statuses with the load balancer's addresses. An Ingress keeps its address until there is a new one, because
     /// external-dns deletes the records of an Ingress without an address.
-    pub(crate) fn statuses(&self, service: &ServiceState) -> impl Iterator<Item = Status<Value>> {
+    pub(crate) fn statuses(&self, service: &ServiceState) -> impl Iterator<Item = StatusUpdate<Value>> {
         let addresses = service.addresses.iter();
         let addresses = addresses.filter_map(|one| match (&*one.ip, &*one.hostname) {
             ("", "") => None,
@@ -243,13 +250,13 @@ impl<'o> Ingresses<'o> {
             (ip, _) => Some(json!({"ip": ip})),
         });
         let addresses: Vec<_> = addresses.collect();
-        let (has_address, is_internal) = (!addresses.is_empty(), service.is_internal);
+        let (has_address, is_internal) = (!addresses.is_empty(), service.lacks_load_balancer);
         // A cluster IP must not replace an address that clients outside the cluster use.
         let needs_status = move |ingress: &&Ingress<'_>| {
             has_address
                 && (!is_internal || ingress.object.status.to_value()["loadBalancer"]["ingress"][0].is_null())
         };
-        let status = move |ingress: &Ingress<'_>| Status {
+        let status = move |ingress: &Ingress<'_>| StatusUpdate {
             kind: Kind::Ingress,
             name: ingress.object.name.clone(),
             resource_version: ingress.object.metadata.resource_version.clone(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::settings::IngressOptions;
 
-pub(crate) fn read(annotations: &BTreeMap<String, String>, options: &mut IngressOptions) {
+pub(crate) fn translate_annotations(annotations: &BTreeMap<String, String>, options: &mut IngressOptions) {
     let get = |key: &str| annotations.get(key).filter(|value| !value.is_empty());
     options.strips_path =
         get("konghq.com/strip-path").is_some_and(|value| value.eq_ignore_ascii_case("true"));

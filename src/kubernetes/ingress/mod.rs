@@ -33,5 +33,5 @@ mod tls;
 
 pub(crate) use classes::{DEFAULT_CLASS_ANNOTATION, REPLACEABLE_CONTROLLERS};
 pub(crate) use ingresses::Ingresses;
-pub(crate) use nginx::{PREFIX as NGINX_PREFIX, nginx_settings};
-pub(crate) use review::{IngressReview, review};
+pub(crate) use nginx::{PREFIX as NGINX_PREFIX, settings_backup_json};
+pub(crate) use review::{IngressReview, review_ingresses};

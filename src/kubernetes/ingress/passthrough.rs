@@ -1,39 +1,41 @@
 //! Decides for each host whether `ssl-passthrough` applies. It never does if it would bypass an access control.
 
-use super::resource::{ACME_PREFIX, Ingress, is_root};
+use super::resource::{ACME_PREFIX, Ingress, is_root_path};
 use crate::resources::Name;
 use crate::resources::spec::ingress::IngressPath;
 
 /// The TLS passthrough settings of all Ingresses of one host.
 #[derive(Default)]
-pub(crate) struct Passthrough<'i> {
+pub(crate) struct HostTlsPassthrough<'i> {
     is_requested: bool,
     /// An older Ingress of another namespace that has the same host.
-    pub(crate) older_host_owner: Option<&'i Name>,
+    pub(crate) older_foreign_ingress: Option<&'i Name>,
     /// The oldest Ingress with the path `/`, whose backend gets the connections.
-    owner: Option<&'i Name>,
+    connection_owner: Option<&'i Name>,
     /// The oldest Ingress with a default backend. It gets the connections if no Ingress has the path `/`.
-    fallback_ingress: Option<&'i Name>,
+    default_backend_ingress: Option<&'i Name>,
     ingresses: Vec<&'i Ingress<'i>>,
 }
 
-impl<'i> Passthrough<'i> {
-    pub(crate) fn add(&mut self, ingress: &'i Ingress<'i>, paths: &[IngressPath]) {
+impl<'i> HostTlsPassthrough<'i> {
+    pub(crate) fn add_ingress(&mut self, ingress: &'i Ingress<'i>, paths: &[IngressPath]) {
         // cert-manager's temporary solver must not change who terminates TLS.
         if !paths.is_empty() && paths.iter().all(|one| one.path.starts_with(ACME_PREFIX)) {
             return;
         }
         let name = ingress.object.name;
         self.is_requested |= ingress.options.is_passthrough;
-        self.owner = self.owner.or(paths.iter().any(is_root).then_some(name));
-        self.fallback_ingress =
-            self.fallback_ingress
+        self.connection_owner = self
+            .connection_owner
+            .or(paths.iter().any(is_root_path).then_some(name));
+        self.default_backend_ingress =
+            self.default_backend_ingress
                 .or(ingress.object.spec.default_backend.as_ref().map(|_| name));
         self.ingresses.push(ingress);
     }
 
     /// Adds a protected Ingress of another class or namespace, which passthrough must not bypass.
-    pub(crate) fn add_protected(&mut self, ingress: &'i Ingress<'i>) {
+    pub(crate) fn add_protected_ingress(&mut self, ingress: &'i Ingress<'i>) {
         self.ingresses.push(ingress);
     }
 
@@ -41,17 +43,17 @@ impl<'i> Passthrough<'i> {
     ///
     /// # Errors
     /// Returns the reason why TLS is terminated despite the request.
-    pub(crate) fn owner(&self, host: &str) -> Result<Option<&'i Name>, String> {
+    pub(crate) fn connection_owner(&self, host: &str) -> Result<Option<&'i Name>, String> {
         // ingress-nginx compares the server name literally.
         if !self.is_requested || host.is_empty() || host.starts_with('*') {
             return Ok(None);
         }
-        if let Some(prior_owner) = self.older_host_owner {
+        if let Some(prior_owner) = self.older_foreign_ingress {
             return Err(format!(
                 "the older Ingress `{prior_owner}` shares the host from another namespace"
             ));
         }
-        let owner = self.owner.or(self.fallback_ingress);
+        let owner = self.connection_owner.or(self.default_backend_ingress);
         let owner = owner.ok_or("the host has no path `/`")?;
         for ingress in &self.ingresses {
             let name = ingress.object.name;

@@ -7,10 +7,10 @@ use weir_config::Origin;
 use super::settings::IngressOptions;
 use crate::report::Diagnostics;
 use crate::resources::spec::ingress::{IngressPath, IngressSpec};
-use crate::resources::{Hostname, Kind, Object, ObjectKey};
+use crate::resources::{Hostname, Kind, ObjectKey, ParsedObject};
 
 pub(crate) struct Ingress<'o> {
-    pub(super) object: Object<'o, IngressSpec>,
+    pub(super) object: ParsedObject<'o, IngressSpec>,
     pub(super) origin: Origin,
     pub(super) options: IngressOptions,
     /// The index among all Ingresses, sorted oldest first.
@@ -29,7 +29,7 @@ impl Ingress<'_> {
         let rules = self.object.spec.rules.iter().enumerate();
         let mut hosts: BTreeMap<&str, usize> =
             rules.rev().map(|(number, rule)| (&*rule.host, number)).collect();
-        if hosts.is_empty() || self.options.is_kong {
+        if hosts.is_empty() || self.options.is_kong_class {
             hosts.insert("", 0);
         }
         let labeled = |(host, number)| match host {
@@ -41,7 +41,7 @@ impl Ingress<'_> {
 
     /// Warns that another Ingress gets some of this one's requests. If this one may restrict access, also reports it as
     /// unenforced.
-    pub(crate) fn warn_shadowed(&self, message: String, diagnostics: &mut Diagnostics) {
+    pub(crate) fn warn_shadowed_path(&self, message: String, diagnostics: &mut Diagnostics) {
         match self.may_restrict_access() {
             true => diagnostics.warn_unenforced(self.key(), message),
             false => diagnostics.warn(self.key(), message),
@@ -50,7 +50,7 @@ impl Ingress<'_> {
 
     /// Whether the Ingress has an access control, or Kong plugins that may restrict access.
     pub(super) fn may_restrict_access(&self) -> bool {
-        self.options.is_protected() || self.options.has_restricting_plugins
+        self.options.has_access_control() || self.options.has_restricting_plugins
     }
 
     /// Whether a `tls` entry applies to `host`. In ingress-nginx, any entry applies to all hosts of the Ingress.
@@ -61,13 +61,14 @@ impl Ingress<'_> {
                 .is_some_and(|(listed, host)| listed.covers(&host))
         };
         let mut sections = self.object.spec.tls.iter();
-        sections.any(|tls| self.options.is_nginx || tls.hosts.is_empty() || tls.hosts.iter().any(covers))
+        sections
+            .any(|tls| self.options.is_nginx_class || tls.hosts.is_empty() || tls.hosts.iter().any(covers))
     }
 }
 
 /// The path prefix of ACME challenges, which ingress-nginx neither redirects nor authenticates.
 pub(crate) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
 
-pub(crate) fn is_root(path: &IngressPath) -> bool {
+pub(crate) fn is_root_path(path: &IngressPath) -> bool {
     matches!(&*path.path, "" | "/")
 }

@@ -7,7 +7,7 @@ use weir_config::maxima;
 use super::hosts::Hosts;
 use super::ingresses::Ingresses;
 use super::resource::Ingress;
-use crate::gateway_api::{HostOwners, Tenancy};
+use crate::gateway_api::{HostOwners, HostSharingPolicy};
 use crate::report::Diagnostics;
 use crate::resources::{Certificate, CertificateLoader, Hostname, Kind, Name};
 
@@ -20,8 +20,8 @@ impl Ingresses<'_> {
         default: Option<&Name>,
         diagnostics: &mut Diagnostics,
     ) -> Vec<Certificate> {
-        let mut certificates = self.named_certificates(keychain, default.is_some(), diagnostics);
-        let default = default.map(|name| keychain.named_certificate(name));
+        let mut certificates = self.referenced_certificates(keychain, default.is_some(), diagnostics);
+        let default = default.map(|name| keychain.load_from_secret(name));
         let remedy = match default {
             Some(Ok(default)) => {
                 certificates.insert(0, default);
@@ -42,7 +42,7 @@ impl Ingresses<'_> {
         let terminating = self.all.iter().filter(|ingress| !ingress.options.is_passthrough);
         for Ingress { object, options, .. } in terminating {
             let mut hosts = object.spec.rules.iter().map(|rule| &rule.host);
-            if options.is_nginx
+            if options.is_nginx_class
                 && options.is_https_forced
                 && object.spec.tls.is_empty()
                 && !hosts.all(is_served)
@@ -64,7 +64,7 @@ impl Ingresses<'_> {
 
     /// Returns the certificates that the Ingresses name, oldest first. Each is served for the hosts that no older certificate
     /// has.
-    fn named_certificates(
+    fn referenced_certificates(
         &self,
         keychain: CertificateLoader<'_>,
         has_default: bool,
@@ -86,7 +86,7 @@ impl Ingresses<'_> {
                 let secret = Name::new(&*name.namespace, &*tls.secret_name);
                 let certificate = secrets
                     .entry(secret.clone())
-                    .or_insert_with(|| keychain.named_certificate(&secret));
+                    .or_insert_with(|| keychain.load_from_secret(&secret));
                 let certificate = match certificate {
                     Ok(certificate) => &*certificate,
                     Err(problem) => {
@@ -95,7 +95,7 @@ impl Ingresses<'_> {
                     }
                 };
                 // ingress-nginx also uses the certificate for an unlisted host that it is valid for.
-                if ingress.options.is_nginx && !hosts.is_empty() && ingress.has_host_without_tls() {
+                if ingress.options.is_nginx_class && !hosts.is_empty() && ingress.has_host_without_tls() {
                     for_unlisted
                         .entry(secret.clone())
                         .or_insert_with(|| (ingress.age_rank, certificate.clone()));
@@ -134,7 +134,7 @@ impl Certificates {
         let existing = index.and_then(|index| self.list.get_mut(*index));
         if let Some(existing) = existing.filter(|existing| existing.hosts.len() + hosts.len() <= HOSTS_MAX) {
             existing.hosts.extend(hosts);
-        } else if self.list.len() < maxima::CERTIFICATES - 1 {
+        } else if self.list.len() < maxima::CERTIFICATES_MAX - 1 {
             self.index_by_secret.insert(key, self.list.len());
             self.list.push(Certificate {
                 hosts: hosts.into_iter().collect(),
@@ -149,12 +149,12 @@ impl Certificates {
 
 /// Decides which Ingress may set the certificate of a host.
 struct CertificateClaims<'i> {
-    tenancy: &'i Tenancy,
+    tenancy: &'i HostSharingPolicy,
     hosts: Hosts<'i>,
     has_default: bool,
     /// The namespaces that serve each host.
     host_namespaces: BTreeMap<Hostname, BTreeSet<&'i str>>,
-    owners: HostOwners<'i>,
+    host_owners: HostOwners<'i>,
     claimed_hosts: BTreeSet<Hostname>,
 }
 
@@ -182,7 +182,7 @@ impl<'i> CertificateClaims<'i> {
             hosts: Hosts::new(&ingresses.all, &ingresses.tenancy),
             has_default,
             host_namespaces: users,
-            owners: HostOwners::default(),
+            host_owners: HostOwners::default(),
             claimed_hosts: BTreeSet::new(),
         }
     }
@@ -190,8 +190,8 @@ impl<'i> CertificateClaims<'i> {
     fn claim_hosts(&mut self, ingress: &'i Ingress<'i>) {
         let hosts = ingress.rule_hosts().chain(ingress.alias_hosts());
         for host in hosts.filter(|_| self.tenancy.has_exclusive_hosts) {
-            let tenant = self.tenancy.tenant(&host, &ingress.object.name.namespace);
-            self.owners.claim(host, tenant);
+            let tenant = self.tenancy.tenant_on_host(&host, &ingress.object.name.namespace);
+            self.host_owners.claim(host, tenant);
         }
     }
 
@@ -200,8 +200,8 @@ impl<'i> CertificateClaims<'i> {
         let (host, namespace) = (Hostname::parse(name)?, &*ingress.object.name.namespace);
         let users = self.host_namespaces.get(&host);
         let is_user = users.is_none_or(|users| users.contains(namespace));
-        let tenant = self.tenancy.tenant(&host, namespace);
-        let is_reserved = self.owners.other_owner(&host, tenant).is_some();
+        let tenant = self.tenancy.tenant_on_host(&host, namespace);
+        let is_reserved = self.host_owners.conflicting_owner(&host, tenant).is_some();
         // A newer namespace must not replace the default or wildcard certificate that an older namespace relies on.
         let is_claimed = |one: &Hostname| self.claimed_hosts.contains(one);
         let has_fallback = || self.has_default || host.covering_wildcards().iter().any(is_claimed);

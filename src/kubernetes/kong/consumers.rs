@@ -9,19 +9,19 @@ use weir_config::document::Item;
 use super::plugins::Plugins;
 use crate::document::{put_unless_empty, section_of};
 use crate::options::Options;
-use crate::resources::spec::core::DataObject;
+use crate::resources::spec::core::SecretOrConfigMap;
 use crate::resources::spec::kong::{Consumer, ConsumerGroup};
-use crate::resources::{Grants, Kind, Name, Object, ObjectKey, Objects, Problem, origin};
+use crate::resources::{Kind, Name, ObjectKey, Objects, ParsedObject, Problem, ReferenceGrants, origin};
 
 /// The label that gives the credential type of a Secret, and the data key that is used if the label is missing.
 const CREDENTIAL_LABEL: &str = "konghq.com/credential";
-const CREDENTIAL_FIELD: &str = "kongCredType";
+const CREDENTIAL_TYPE_FIELD: &str = "kongCredType";
 
 /// The key of a consumer's ACL groups in a Kong file.
 const ACLS_KEY: &str = "acls";
 
 /// The credential types, each with the key of its list in a Kong file.
-const CREDENTIAL_LISTS: [(&str, &str); 7] = [
+const LIST_KEY_BY_CREDENTIAL_TYPE: [(&str, &str); 7] = [
     ("acl", ACLS_KEY),
     ("basic-auth", "basicauth_credentials"),
     ("hmac-auth", "hmacauth_credentials"),
@@ -42,7 +42,7 @@ pub(crate) struct Consumers {
     /// By plugin: the consumers and groups that reference it, with their type and name in a Kong file.
     plugin_referrers: BTreeMap<ObjectKey, BTreeSet<(&'static str, String, ObjectKey)>>,
     /// The referenced plugins that may be restricted to their consumers on a route.
-    scopable_plugins: BTreeSet<ObjectKey>,
+    consumer_scopable_plugins: BTreeSet<ObjectKey>,
     /// The consumers and groups that are omitted, for example because an older one has the same name.
     pub(crate) rejected: BTreeMap<ObjectKey, Problem>,
     /// Messages about plugin and credential references that have no effect.
@@ -55,7 +55,7 @@ impl Consumers {
     pub(crate) fn read(
         objects: &Objects,
         plugins: &Plugins,
-        grants: &Grants,
+        grants: &ReferenceGrants,
         options: &Options,
         notes: &mut Vec<String>,
     ) -> Self {
@@ -79,7 +79,7 @@ impl Consumers {
                 let message = match reference {
                     Ok(plugin) if !plugins.is_auth_plugin(&plugin) => {
                         if plugins.is_consumer_scopable(&plugin) {
-                            consumers.scopable_plugins.insert(plugin.clone());
+                            consumers.consumer_scopable_plugins.insert(plugin.clone());
                         }
                         let naming = consumers.plugin_referrers.entry(plugin).or_default();
                         naming.insert((scope_key, name.to_owned(), key.clone()));
@@ -104,14 +104,14 @@ impl Consumers {
                 consumers.unenforced.push((key.clone(), message));
             }
         };
-        for object in oldest_first::<ConsumerGroup>(objects, Kind::KongConsumerGroup, options, notes) {
+        for object in parse_oldest_first::<ConsumerGroup>(objects, Kind::KongConsumerGroup, options, notes) {
             let (key, name) = ((Kind::KongConsumerGroup, object.name.clone()), &object.name.name);
             let annotations = &object.metadata.annotations;
             register(&mut consumers, &key, annotations, "consumer_group", name);
             let item = section_of(&origin(key.0, &key.1), &[("name", name)]);
             consumers.groups.push((key, item));
         }
-        for object in oldest_first::<Consumer>(objects, Kind::KongConsumer, options, notes) {
+        for object in parse_oldest_first::<Consumer>(objects, Kind::KongConsumer, options, notes) {
             let key = (Kind::KongConsumer, object.name.clone());
             let (name, annotations) = (object.spec.name(), &object.metadata.annotations);
             register(&mut consumers, &key, annotations, "consumer", name);
@@ -127,20 +127,20 @@ impl Consumers {
 
     /// Whether `plugin` applies only to the consumer or group `caller` on the routes of `namespace`, because `caller`
     /// references it.
-    fn is_scoped_by(&self, caller: &ObjectKey, plugin: &ObjectKey, namespace: &str) -> bool {
-        self.scopable_plugins.contains(plugin) && caller.1.namespace == namespace
+    fn is_plugin_scoped_to(&self, caller: &ObjectKey, plugin: &ObjectKey, namespace: &str) -> bool {
+        self.consumer_scopable_plugins.contains(plugin) && caller.1.namespace == namespace
     }
 
     /// Whether `plugin` is restricted to specific consumers or groups on the routes of `namespace`.
-    pub(crate) fn is_plugin_scoped(&self, plugin: &ObjectKey, namespace: &str) -> bool {
+    pub(crate) fn is_plugin_consumer_scoped(&self, plugin: &ObjectKey, namespace: &str) -> bool {
         let mut references = self.plugin_referrers.get(plugin).into_iter().flatten();
-        references.any(|(.., caller)| self.is_scoped_by(caller, plugin, namespace))
+        references.any(|(.., caller)| self.is_plugin_scoped_to(caller, plugin, namespace))
     }
 
     /// Returns a warning for each consumer or group that references `plugin` without restricting it on the routes of
     /// `namespace`.
     pub(crate) fn scope_warnings(&self, plugin: &ObjectKey, namespace: &str) -> Vec<(ObjectKey, String)> {
-        let reason = if self.scopable_plugins.contains(plugin) {
+        let reason = if self.consumer_scopable_plugins.contains(plugin) {
             "on routes in other namespaces"
         } else {
             "because it is not a rate limiting or transformer plugin; it applies to all clients of its routes"
@@ -148,26 +148,26 @@ impl Consumers {
         let name = &plugin.1;
         let message = || format!("plugin `{name}` is not scoped to this consumer or group {reason}");
         let references = self.plugin_referrers.get(plugin).into_iter().flatten();
-        let unscoped = references.filter(|(.., caller)| !self.is_scoped_by(caller, plugin, namespace));
+        let unscoped = references.filter(|(.., caller)| !self.is_plugin_scoped_to(caller, plugin, namespace));
         unscoped.map(|(.., caller)| (caller.clone(), message())).collect()
     }
 
     /// Returns the clients that `plugin` applies to on a route. Only references from `namespace` count.
-    pub(crate) fn route_scopes(
+    pub(crate) fn plugin_scopes_on_route(
         &self,
         plugin: &ObjectKey,
         namespace: Option<&str>,
         invalid: &BTreeMap<ObjectKey, Problem>,
     ) -> Vec<ConsumerScope> {
-        match namespace.filter(|namespace| self.is_plugin_scoped(plugin, namespace)) {
-            Some(namespace) => self.referrers(plugin, |other| other == namespace, invalid),
+        match namespace.filter(|namespace| self.is_plugin_consumer_scoped(plugin, namespace)) {
+            Some(namespace) => self.consumers_referencing(plugin, |other| other == namespace, invalid),
             None => vec![None],
         }
     }
 
     /// Returns the consumers that reference `plugin` in the namespaces that `is_selected` accepts. For a namespace without such
     /// consumers, returns the groups that do.
-    pub(crate) fn referrers(
+    pub(crate) fn consumers_referencing(
         &self,
         plugin: &ObjectKey,
         is_selected: impl Fn(&str) -> bool,
@@ -194,12 +194,12 @@ impl Consumers {
     }
 
     /// Returns the keys of all consumers and groups.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &ObjectKey> {
+    pub(crate) fn object_keys(&self) -> impl Iterator<Item = &ObjectKey> {
         self.consumers.iter().chain(&self.groups).map(|(key, _)| key)
     }
 
     /// Adds the consumers and groups that are not in `invalid` to the Kong `file`.
-    pub(crate) fn add_to_file(&self, file: &mut Item, invalid: &BTreeMap<ObjectKey, Problem>) {
+    pub(crate) fn add_to_declarative_config(&self, file: &mut Item, invalid: &BTreeMap<ObjectKey, Problem>) {
         for (key, all) in [("consumers", &self.consumers), ("consumer_groups", &self.groups)] {
             let valid = all.iter().filter(|(key, _)| !invalid.contains_key(key));
             let valid = valid.map(|(_, item)| item.clone());
@@ -210,21 +210,21 @@ impl Consumers {
 
 /// Returns the objects of `kind` that this controller manages, oldest first. Of two with the same name or credential, the first
 /// wins.
-fn oldest_first<'o, S: DeserializeOwned>(
+fn parse_oldest_first<'o, S: DeserializeOwned>(
     objects: &'o Objects,
     kind: Kind,
     options: &Options,
     notes: &mut Vec<String>,
-) -> Vec<Object<'o, S>> {
+) -> Vec<ParsedObject<'o, S>> {
     let mut all = objects.parse_all_top_level::<S>(kind, notes);
-    all.retain(|object| options.manages(&object.metadata.annotations));
+    all.retain(|object| options.manages_ingress_class(&object.metadata.annotations));
     all.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
     all
 }
 
 /// Converts a `KongConsumer` to an element of `consumers` in a Kong file.
 fn consumer_item(
-    object: &Object<'_, Consumer>,
+    object: &ParsedObject<'_, Consumer>,
     objects: &Objects,
     plugins: &Plugins,
     consumers: &mut Consumers,
@@ -255,8 +255,8 @@ fn consumer_item(
     }
     for secret in credentials {
         let name = Name::new(&*object.name.namespace, &**secret);
-        let texts = objects.parse::<DataObject>(Kind::Secret, &name);
-        let list = texts.as_ref().and_then(credential_list);
+        let texts = objects.parse::<SecretOrConfigMap>(Kind::Secret, &name);
+        let list = texts.as_ref().and_then(credential_list_key);
         if let (Some(list), Some(texts)) = (list, texts)
             && let Some(credential_item) = credential_item(&texts, list, origin)
         {
@@ -289,21 +289,23 @@ fn consumer_item(
 }
 
 /// Returns the key of the Kong credential list that `secret` belongs in.
-fn credential_list(secret: &DataObject) -> Option<&'static str> {
+fn credential_list_key(secret: &SecretOrConfigMap) -> Option<&'static str> {
     let label = secret.metadata.labels.get(CREDENTIAL_LABEL).cloned();
-    let kind = label.or_else(|| secret.decoded(CREDENTIAL_FIELD))?;
-    let (_, list) = CREDENTIAL_LISTS.into_iter().find(|(known, _)| *known == kind)?;
+    let kind = label.or_else(|| secret.decoded_value(CREDENTIAL_TYPE_FIELD))?;
+    let (_, list) = LIST_KEY_BY_CREDENTIAL_TYPE
+        .into_iter()
+        .find(|(known, _)| *known == kind)?;
     Some(list)
 }
 
 /// Converts `secret` to an element of the credential list `list`; `None` if it is invalid.
-fn credential_item(secret: &DataObject, list: &str, origin: &Origin) -> Option<Item> {
-    if secret.data.is_empty() || list == ACLS_KEY && secret.decoded("group")?.is_empty() {
+fn credential_item(secret: &SecretOrConfigMap, list: &str, origin: &Origin) -> Option<Item> {
+    if secret.data.is_empty() || list == ACLS_KEY && secret.decoded_value("group")?.is_empty() {
         return None;
     }
     let mut item = Item::section(origin);
-    for key in secret.data.keys().filter(|key| *key != CREDENTIAL_FIELD) {
-        item.set(key, secret.decoded(key)?);
+    for key in secret.data.keys().filter(|key| *key != CREDENTIAL_TYPE_FIELD) {
+        item.set(key, secret.decoded_value(key)?);
     }
     Some(item)
 }

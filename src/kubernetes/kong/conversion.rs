@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_config::document::Item;
 use weir_config::{ConfigError, Origin};
-use weir_kong::{PolicyMapping, TreeConversion, convert_tree};
+use weir_kong::{SyncPolicyMapping, TreeConversion, convert_tree};
 
 use super::declarative_config::{KongFileBuilder, PluginLevels};
 use super::plugin_set::PluginLevel;
@@ -27,24 +27,24 @@ pub(crate) struct KongConfig {
     /// Limits and access rules that are not enforced as written.
     pub(crate) unenforced: Vec<(ObjectKey, String)>,
     /// An error that cannot be attributed to any object.
-    pub(crate) error: Option<String>,
+    pub(crate) conversion_error: Option<String>,
 }
 
 /// A rate limit rule, and the indexes of the plugin sets that it applies to.
 #[derive(Debug)]
 pub(super) struct LimitRule {
-    pub(crate) item: Item,
-    plugin_sets: BTreeSet<usize>,
+    pub(crate) rule_config: Item,
+    plugin_set_indexes: BTreeSet<usize>,
 }
 
 impl KongConfig {
     /// Converts the Kong file from `builder`, and repeats the conversion until every error is attributed to an object.
     pub(super) fn convert(mut self, builder: &mut KongFileBuilder<'_>) -> Self {
-        let mut invalid = builder.plugins.invalid().clone();
+        let mut invalid = builder.plugins.invalid_plugins().clone();
         invalid.extend(builder.consumers.rejected.clone());
         let (converted, levels) = loop {
             let (file, levels) = builder.to_file(&invalid);
-            match convert_tree(&file, PolicyMapping::Replaced) {
+            match convert_tree(&file, SyncPolicyMapping::Replaced) {
                 Ok(converted) => break (converted, levels),
                 Err(errors) => {
                     let mut by_object = BTreeMap::<ObjectKey, Vec<&ConfigError>>::new();
@@ -96,11 +96,11 @@ impl KongConfig {
             let key = origin_key(&finding.origin)?;
             // These findings about limits are informational: a limit that is overridden, or that counts only admitted requests.
             let is_note = !finding.key.contains(".config.") || finding.key.ends_with(".disable_penalty");
-            let is_gap = (plugins.is_restricting(&key) || closing.contains(&key))
+            let is_gap = (plugins.restricts_requests(&key) || closing.contains(&key))
                 && !(plugins.is_rate_limit(&key) && is_note);
             is_gap.then(|| (key, error_message(finding)))
         });
-        let partial = plugins.dropped_settings.iter();
+        let partial = plugins.dropped_setting_messages.iter();
         let partial = partial.chain(&builder.consumers.unenforced).cloned();
         let partial = partial.chain(findings);
         self.unenforced
@@ -112,7 +112,7 @@ impl KongConfig {
         let mut closed = Item::section(&Origin::Nowhere);
         closed.put("respond", section_of(&Origin::Nowhere, &[("status", &503)]));
         self.plugin_set_settings = vec![closed; builder.plugin_sets.len()];
-        let first_global = builder.plugins.global().next();
+        let first_global = builder.plugins.global_plugins().next();
         if let (Some(plain), None) = (self.plugin_set_settings.first_mut(), first_global) {
             *plain = Item::section(&Origin::Nowhere);
         }
@@ -121,7 +121,7 @@ impl KongConfig {
         );
         let affected = builder.used_objects(levels).into_iter();
         self.unenforced.extend(affected.map(|key| (key, message.clone())));
-        self.error = Some(message);
+        self.conversion_error = Some(message);
     }
 
     fn store_converted(
@@ -171,10 +171,10 @@ impl KongConfig {
                 item.set("by", counter_key(level, &by));
                 let index = *by_name.entry(text(&item, "name")).or_insert(self.rules.len());
                 match self.rules.get_mut(index) {
-                    Some(existing) => existing.plugin_sets.extend(classes),
+                    Some(existing) => existing.plugin_set_indexes.extend(classes),
                     None => self.rules.push(LimitRule {
-                        item,
-                        plugin_sets: classes,
+                        rule_config: item,
+                        plugin_set_indexes: classes,
                     }),
                 }
             }
@@ -202,12 +202,15 @@ impl KongConfig {
     }
 
     /// Returns the rate limit rules. `names` maps each plugin set to the names of its proxy routes.
-    pub(crate) fn to_rules(&self, names: &BTreeMap<usize, Vec<&str>>) -> Vec<Item> {
+    pub(crate) fn to_rate_limit_rules(&self, names: &BTreeMap<usize, Vec<&str>>) -> Vec<Item> {
         let rules = self.rules.iter().filter_map(|rule| {
-            let routes = rule.plugin_sets.iter().filter_map(|class| names.get(class));
+            let routes = rule
+                .plugin_set_indexes
+                .iter()
+                .filter_map(|class| names.get(class));
             let routes: Vec<_> = routes.flatten().collect();
-            let mut item = rule.item.clone();
-            item.put("route", Item::texts(rule.item.origin(), routes.iter()));
+            let mut item = rule.rule_config.clone();
+            item.put("route", Item::texts(rule.rule_config.origin(), routes.iter()));
             (!routes.is_empty()).then_some(item)
         });
         rules.collect()

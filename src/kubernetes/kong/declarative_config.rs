@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_config::document::Item;
 use weir_config::{ConfigErrors, Origin};
-use weir_kong::{PolicyMapping, convert_tree};
+use weir_kong::{SyncPolicyMapping, convert_tree};
 
 use super::consumers::Consumers;
 use super::plugin_set::{PluginLevel, PluginSet};
@@ -45,7 +45,7 @@ impl KongFileBuilder<'_> {
             route
         });
         file.put("routes", Item::list(&origin, routes));
-        self.consumers.add_to_file(&mut file, invalid);
+        self.consumers.add_to_declarative_config(&mut file, invalid);
         let (plugins, levels) = self.plugin_instances(invalid);
         file.put("plugins", Item::list(&origin, plugins));
         (file, levels)
@@ -65,9 +65,9 @@ impl KongFileBuilder<'_> {
                     &class.service_plugins
                 };
                 for key in named {
-                    let callers = self
-                        .consumers
-                        .route_scopes(key, class.namespace.as_deref(), invalid);
+                    let callers =
+                        self.consumers
+                            .plugin_scopes_on_route(key, class.namespace.as_deref(), invalid);
                     for caller in &callers {
                         let kind = self.plugins.kind(key);
                         if !self.plugins.is_active(key, invalid) {
@@ -84,7 +84,7 @@ impl KongFileBuilder<'_> {
             }
         }
         let numbered_sets = self.plugin_sets.iter().enumerate();
-        for (number, _) in numbered_sets.filter(|(_, class)| class.rejects_all) {
+        for (number, _) in numbered_sets.filter(|(_, class)| class.rejects_all_requests) {
             let route = format!("r{number}");
             plugin_instances.push(section_of(
                 &Origin::Nowhere,
@@ -92,7 +92,7 @@ impl KongFileBuilder<'_> {
             ));
         }
         plugin_instances.extend(self.consumer_plugins(invalid));
-        let global = self.plugins.global();
+        let global = self.plugins.global_plugins();
         plugin_instances.extend(global.map(|key| self.plugins.to_item(key, invalid)));
         (plugin_instances, levels)
     }
@@ -104,16 +104,17 @@ impl KongFileBuilder<'_> {
         let (shared, own): (Vec<_>, Vec<_>) =
             self.consumers.plugins().partition(|key| attached.contains(key));
         let (mut plugin_instances, mut taken) = (Vec::new(), BTreeSet::new());
-        for key in own
-            .into_iter()
-            .chain(shared.into_iter().filter(|key| self.plugins.is_restricting(key)))
-        {
+        for key in own.into_iter().chain(
+            shared
+                .into_iter()
+                .filter(|key| self.plugins.restricts_requests(key)),
+        ) {
             let is_unpaired = |namespace: &str| {
                 !self
                     .plugin_namespaces
                     .contains(&(key.clone(), namespace.to_owned()))
             };
-            for caller in self.consumers.referrers(key, is_unpaired, invalid) {
+            for caller in self.consumers.consumers_referencing(key, is_unpaired, invalid) {
                 // A conflict would invalidate the plugin for the routes too.
                 if taken.insert((self.plugins.kind(key), caller.clone())) || !attached.contains(key) {
                     let mut item = self.plugins.to_item(key, invalid);
@@ -141,7 +142,7 @@ impl KongFileBuilder<'_> {
         let key = others.find(|key| {
             let mut invalid = invalid.clone();
             invalid.insert(key.clone(), problem.clone());
-            let left = convert_tree(&self.to_file(&invalid).0, PolicyMapping::Replaced).err();
+            let left = convert_tree(&self.to_file(&invalid).0, SyncPolicyMapping::Replaced).err();
             left.is_none_or(|left| left.as_slice().len() < errors.as_slice().len())
         });
         Some((key?, problem))
@@ -150,8 +151,8 @@ impl KongFileBuilder<'_> {
     /// Returns the objects in use.
     pub(super) fn used_objects(&self, levels: &PluginLevels) -> BTreeSet<ObjectKey> {
         let attached = levels.keys().map(|(_, key)| key);
-        let others = self.plugins.global().chain(self.consumers.plugins());
-        let used_keys = attached.chain(others).chain(self.consumers.keys());
+        let others = self.plugins.global_plugins().chain(self.consumers.plugins());
+        let used_keys = attached.chain(others).chain(self.consumers.object_keys());
         used_keys.cloned().collect()
     }
 }

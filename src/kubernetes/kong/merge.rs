@@ -5,10 +5,10 @@ use weir_config::document::Item;
 use crate::document::{put_all, put_unless_empty};
 
 /// The route keys that modify headers or query parameters. Each holds a section per operation, such as `set` or `remove`.
-const MODIFIER_KEYS: [&str; 3] = ["request_headers", "request_query", "response_headers"];
+const HEADER_QUERY_MODIFIER_KEYS: [&str; 3] = ["request_headers", "request_query", "response_headers"];
 
 /// The keys that are valid only on a route that forwards requests.
-const FORWARDING_KEYS: [&str; 5] = [
+const FORWARDING_SETTING_KEYS: [&str; 5] = [
     "preserve_host",
     "request_headers",
     "request_query",
@@ -33,10 +33,10 @@ pub(crate) fn merge_plugin_settings(route: &mut Item, settings: &Item) {
         }
     }
     let entries = settings.entries();
-    for (key, added) in entries.filter(|(key, _)| forwards || !FORWARDING_KEYS.contains(key)) {
+    for (key, added) in entries.filter(|(key, _)| forwards || !FORWARDING_SETTING_KEYS.contains(key)) {
         let existing = route.get(key).filter(|existing| existing.as_text().is_none());
         let merged = match existing.cloned() {
-            Some(existing) if added.as_text().is_none() && MODIFIER_KEYS.contains(&key) => {
+            Some(existing) if added.as_text().is_none() && HEADER_QUERY_MODIFIER_KEYS.contains(&key) => {
                 merge_modifiers(existing, added)
             }
             Some(mut existing) if added.as_text().is_none() && key == "rewrite" => {

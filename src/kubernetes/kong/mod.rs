@@ -10,7 +10,7 @@
 //! - `service_annotations`: applies a Service's `path` and `host-header` to a rule.
 //! - `plugins`: `KongPlugin` and `KongClusterPlugin`.
 //! - `consumers`: `KongConsumer` and `KongConsumerGroup`.
-//! - `plugin_set`: the plugins of one route rule.
+//! - `plugin_set_index`: the plugins of one route rule.
 //! - `translate`: the entry point, which assigns each rule its plugin set.
 //! - `declarative_config`: builds the Kong file.
 //! - `conversion`: converts that file to route settings and limits.
@@ -30,7 +30,7 @@ mod translate;
 
 pub(crate) use conversion::KongConfig;
 pub(crate) use merge::merge_plugin_settings;
-pub(crate) use plugins::Restrictions;
-pub(crate) use route_annotations::apply as apply_annotations;
-pub(crate) use status::statuses;
+pub(crate) use plugins::RestrictingPluginLookup;
+pub(crate) use route_annotations::apply_route_annotations as apply_annotations;
+pub(crate) use status::build_status_updates;
 pub(crate) use translate::translate;

@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use weir_config::document::Item;
 use weir_config::{ConfigError, yaml};
-use weir_kong::{LIMIT_PLUGINS, OBSERVER_PLUGINS};
+use weir_kong::{LIMIT_PLUGINS, OBSERVABILITY_PLUGINS};
 
 use crate::options::Options;
-use crate::resources::spec::core::DataObject;
+use crate::resources::spec::core::SecretOrConfigMap;
 use crate::resources::spec::kong::{ConfigSource, Plugin};
-use crate::resources::{Grants, Kind, Name, ObjectKey, Objects, Problem, array_items, origin, split_list};
-use crate::validation::{error_message, has_all_addresses};
+use crate::resources::{
+    Kind, Name, ObjectKey, Objects, Problem, ReferenceGrants, array_items, origin, split_list,
+};
+use crate::validation::{covers_all_ip_addresses, error_message};
 
 /// The annotation that lists the plugins of an object.
 const PLUGINS_ANNOTATION: &str = "konghq.com/plugins";
@@ -34,7 +36,7 @@ const AUTH_PLUGINS: [&str; 13] = [
 ];
 
 /// Other plugins that restrict requests.
-const RESTRICTING_PLUGINS: [&str; 4] = [
+const ACCESS_RESTRICTING_PLUGINS: [&str; 4] = [
     "ip-restriction",
     "request-size-limiting",
     "request-termination",
@@ -49,7 +51,7 @@ const TRANSFORMER_PLUGINS: [&str; 4] = [
     "response-transformer-advanced",
 ];
 
-/// Plugins that neither reject a request nor remove a part of it, in addition to [`OBSERVER_PLUGINS`].
+/// Plugins that neither reject a request nor remove a part of it, in addition to [`OBSERVABILITY_PLUGINS`].
 const PASSIVE_PLUGINS: [&str; 3] = ["correlation-id", "cors", "file-log"];
 
 /// The settings of the rate limiting plugins that define the limits themselves.
@@ -75,10 +77,10 @@ pub(crate) struct MissingPlugin;
 #[derive(Default)]
 pub(crate) struct Plugins {
     by_key: BTreeMap<ObjectKey, ParsedPlugin>,
-    invalid: BTreeMap<ObjectKey, Problem>,
+    invalid_plugins: BTreeMap<ObjectKey, Problem>,
     /// Messages about the settings that were removed from rate limiting plugins.
-    pub(crate) dropped_settings: Vec<(ObjectKey, String)>,
-    global: Vec<ObjectKey>,
+    pub(crate) dropped_setting_messages: Vec<(ObjectKey, String)>,
+    global_plugins: Vec<ObjectKey>,
 }
 
 struct ParsedPlugin {
@@ -96,18 +98,18 @@ impl Plugins {
                 let config = load_config(&object.spec, &object.name.namespace, objects);
                 let label = object.metadata.labels.get("global");
                 let is_global = kind == Kind::KongClusterPlugin && label.is_some_and(|value| value == "true");
-                if is_global && options.manages(&object.metadata.annotations) {
-                    plugins.global.push(key.clone());
+                if is_global && options.manages_ingress_class(&object.metadata.annotations) {
+                    plugins.global_plugins.push(key.clone());
                 }
                 let config = config.unwrap_or_else(|message| {
                     // A Secret usually holds only Redis credentials, which Weir does not need.
                     if LIMIT_PLUGINS.contains(&&*object.spec.plugin) && object.spec.config.is_object() {
                         let message = format!("{message} (`config` is enforced without it)");
-                        plugins.dropped_settings.push((key.clone(), message));
+                        plugins.dropped_setting_messages.push((key.clone(), message));
                         return object.spec.config.clone();
                     }
                     let problem = Problem::new("Invalid", message);
-                    plugins.invalid.insert(key.clone(), problem);
+                    plugins.invalid_plugins.insert(key.clone(), problem);
                     Value::Null
                 });
                 let parsed = ParsedPlugin {
@@ -122,13 +124,13 @@ impl Plugins {
     }
 
     /// Returns the global plugins, which apply to all requests.
-    pub(crate) fn global(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.global.iter()
+    pub(crate) fn global_plugins(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.global_plugins.iter()
     }
 
     /// Returns the plugins whose configuration could not be loaded.
-    pub(crate) fn invalid(&self) -> &BTreeMap<ObjectKey, Problem> {
-        &self.invalid
+    pub(crate) fn invalid_plugins(&self) -> &BTreeMap<ObjectKey, Problem> {
+        &self.invalid_plugins
     }
 
     /// Returns the type of the plugin `key`, such as `rate-limiting`.
@@ -142,12 +144,14 @@ impl Plugins {
     }
 
     /// Whether the plugin is known to limit or restrict requests.
-    pub(crate) fn is_restricting(&self, key: &ObjectKey) -> bool {
-        self.is_rate_limit(key) || self.is_auth_plugin(key) || RESTRICTING_PLUGINS.contains(&self.kind(key))
+    pub(crate) fn restricts_requests(&self, key: &ObjectKey) -> bool {
+        self.is_rate_limit(key)
+            || self.is_auth_plugin(key)
+            || ACCESS_RESTRICTING_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether a route may rely on the plugin for protection. That includes transformers, which can remove a trusted header.
-    fn may_restrict(&self, key: &ObjectKey) -> bool {
+    fn may_restrict_requests(&self, key: &ObjectKey) -> bool {
         let Some(plugin) = self.by_key.get(key) else {
             return true;
         };
@@ -156,8 +160,10 @@ impl Plugins {
             |key: &&str| config[*key].is_null() || config[*key].as_array().is_some_and(Vec::is_empty);
         let allowed = array_items(&config["allow"]).filter_map(Value::as_str);
         let is_harmless = match &*plugin.kind {
-            "ip-restriction" => ["deny", "blacklist"].iter().all(is_empty) && has_all_addresses(allowed),
-            kind => OBSERVER_PLUGINS.contains(&kind) || PASSIVE_PLUGINS.contains(&kind),
+            "ip-restriction" => {
+                ["deny", "blacklist"].iter().all(is_empty) && covers_all_ip_addresses(allowed)
+            }
+            kind => OBSERVABILITY_PLUGINS.contains(&kind) || PASSIVE_PLUGINS.contains(&kind),
         };
         !(plugin.is_disabled || is_harmless)
     }
@@ -210,7 +216,7 @@ impl Plugins {
         if is_reduced {
             for error in errors {
                 let message = format!("{} ({effect})", error_message(error));
-                self.dropped_settings.push((key.clone(), message));
+                self.dropped_setting_messages.push((key.clone(), message));
             }
         }
         is_reduced
@@ -238,19 +244,19 @@ impl Plugins {
         &self,
         referrer: &ObjectKey,
         annotations: &BTreeMap<String, String>,
-        grants: &Grants,
+        grants: &ReferenceGrants,
         warnings: &mut Vec<(ObjectKey, String)>,
     ) -> Vec<PluginRef> {
         let named = annotations.get(PLUGINS_ANNOTATION).map(String::as_str);
-        self.resolve_list(referrer, named.unwrap_or_default(), grants, warnings)
+        self.resolve_plugin_names(referrer, named.unwrap_or_default(), grants, warnings)
     }
 
     /// Resolves the plugin references in the annotations of the Service `name`.
-    pub(crate) fn resolve_service(
+    pub(crate) fn resolve_service_plugins(
         &self,
         name: &Name,
         objects: &Objects,
-        grants: &Grants,
+        grants: &ReferenceGrants,
         warnings: &mut Vec<(ObjectKey, String)>,
     ) -> Vec<PluginRef> {
         let metadata = objects.metadata(Kind::Service, name).unwrap_or_default();
@@ -260,11 +266,11 @@ impl Plugins {
 
     /// Resolves a list such as `NAME, NAMESPACE:NAME`. A bare name refers to a plugin in the referrer's namespace, or else to a
     /// cluster plugin.
-    pub(crate) fn resolve_list(
+    pub(crate) fn resolve_plugin_names(
         &self,
         referrer: &ObjectKey,
         text: &str,
-        grants: &Grants,
+        grants: &ReferenceGrants,
         warnings: &mut Vec<(ObjectKey, String)>,
     ) -> Vec<PluginRef> {
         let (kind, Name { namespace, .. }) = referrer;
@@ -295,18 +301,18 @@ impl Plugins {
 }
 
 /// Finds the objects whose plugins may limit or restrict requests.
-pub(crate) struct Restrictions {
+pub(crate) struct RestrictingPluginLookup {
     plugins: Plugins,
-    grants: Grants,
+    grants: ReferenceGrants,
 }
 
-impl Restrictions {
+impl RestrictingPluginLookup {
     pub(crate) fn read(objects: &Objects, options: &Options) -> Self {
         // Invalid objects are reported by the translation of the plugins.
         let notes = &mut Vec::new();
         Self {
             plugins: Plugins::read(objects, options, notes),
-            grants: Grants::read(objects, notes),
+            grants: ReferenceGrants::read(objects, notes),
         }
     }
 
@@ -319,12 +325,12 @@ impl Restrictions {
     /// Whether the Service `name` references a plugin that is missing, or that may limit or restrict requests.
     pub(crate) fn is_service_restricted(&self, name: &Name, objects: &Objects) -> bool {
         let Self { plugins, grants } = self;
-        self.any_restricts(&plugins.resolve_service(name, objects, grants, &mut Vec::new()))
+        self.any_restricts(&plugins.resolve_service_plugins(name, objects, grants, &mut Vec::new()))
     }
 
     fn any_restricts(&self, references: &[PluginRef]) -> bool {
         references.iter().any(|reference| match reference {
-            Ok(key) => self.plugins.may_restrict(key),
+            Ok(key) => self.plugins.may_restrict_requests(key),
             Err(MissingPlugin) => true,
         })
     }
@@ -332,16 +338,16 @@ impl Restrictions {
 
 /// The size limits for YAML in a Secret, which holds at most 1 MiB.
 const SECRET_YAML_LIMITS: yaml::Bounds = yaml::Bounds {
-    bytes: 1 << 20,
-    nodes: 250_000,
+    bytes_max: 1 << 20,
+    nodes_max: 250_000,
 };
 
 /// Returns the configuration of a plugin, including the parts that `configFrom` and `configPatches` load from Secrets.
 fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, String> {
     let secret = |source: &ConfigSource| {
         let reference = &source.secret_key_ref;
-        let name = source.secret(namespace);
-        let texts = objects.parse::<DataObject>(Kind::Secret, &name);
+        let name = source.secret_name(namespace);
+        let texts = objects.parse::<SecretOrConfigMap>(Kind::Secret, &name);
         let texts = texts.ok_or_else(|| format!("Secret `{name}` not found"))?;
         let key = &reference.key;
         if !texts.data.contains_key(key) {
@@ -349,7 +355,7 @@ fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Va
         }
         // The message omits the text, which is secret.
         let invalid = || format!("key `{key}` of Secret `{name}` is not valid JSON or YAML");
-        let text = texts.decoded(key).ok_or_else(invalid)?;
+        let text = texts.decoded_value(key).ok_or_else(invalid)?;
         let checked = yaml::Budget::new(SECRET_YAML_LIMITS).check(&text);
         checked.map_err(|(exceeded, _)| format!("key `{key}` of Secret `{name}`: {exceeded}"))?;
         serde_saphyr::from_str_with_options::<Value>(&text, yaml::serde_options()).map_err(|_| invalid())
@@ -363,7 +369,7 @@ fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Va
     };
     for patch in &plugin.config_patches {
         let value = secret(&patch.value_from)?;
-        if !set_at_pointer(&mut config, &patch.path, value) {
+        if !set_at_json_pointer(&mut config, &patch.path, value) {
             return Err(format!("invalid path `{}` in `configPatches`", patch.path));
         }
     }
@@ -371,7 +377,7 @@ fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Va
 }
 
 /// Sets `value` at the JSON pointer `path` (RFC 6901), and creates missing parents. Returns false if the path is invalid.
-fn set_at_pointer(root: &mut Value, path: &str, value: Value) -> bool {
+fn set_at_json_pointer(root: &mut Value, path: &str, value: Value) -> bool {
     let mut target = root;
     if !path.is_empty() && !path.starts_with('/') {
         return false;
@@ -428,7 +434,7 @@ mod tests {
             ("redis", None),
         ] {
             let mut load_config = json!({"redis": {"host": "a"}, "list": [1]});
-            let is_put = set_at_pointer(&mut load_config, path, json!(7));
+            let is_put = set_at_json_pointer(&mut load_config, path, json!(7));
             assert_eq!(is_put.then_some(load_config), expected, "{path}");
         }
     }

@@ -27,7 +27,7 @@ const UNAVAILABLE_STATUS: u16 = 503;
 type Annotations<'a> = BTreeMap<&'a str, &'a str>;
 
 /// Applies the annotations of `route` and of its Services to its hostnames and rules.
-pub(crate) fn apply(route: &mut Route<'_>) {
+pub(crate) fn apply_route_annotations(route: &mut Route<'_>) {
     let (origin, all) = (route.origin(), &route.metadata.annotations);
     let own = prefixed_annotations(all, PREFIX);
     let is_ingress = route.kind == Kind::Ingress;
@@ -51,10 +51,10 @@ pub(crate) fn apply(route: &mut Route<'_>) {
             route.warnings.extend(strip_path(rule, &origin));
         }
         let preserves_host = !is("preserve-host", "false");
-        service_annotations::apply(rule, preserves_host, &origin);
+        service_annotations::apply_service_annotations(rule, preserves_host, &origin);
     }
     let is_forced = all.get(FORCE_SSL_REDIRECT).is_some_and(|value| value == "true");
-    if let Some(status) = plain_http_status(&own, is_forced) {
+    if let Some(status) = plain_http_response_status(&own, is_forced) {
         // Rule names cannot contain an underscore, so the label of the new rule is unique.
         let suffix = if is_ingress { "-https" } else { "_https" };
         require_https(&mut route.rules, (status, suffix), &origin);
@@ -139,10 +139,10 @@ fn narrow_matches(
     for (key, value) in annotations.iter().filter(|_| !own.is_empty()) {
         let annotation = format!("`{PREFIX}{key}`");
         if *key == "methods" {
-            matches = with_methods(&matches, value);
+            matches = restrict_to_methods(&matches, value);
         } else if let Some(name) = key.strip_prefix("headers.") {
             let values: Vec<_> = value.split(separator).map(str::trim).collect();
-            matches = with_header(matches, &name.to_ascii_lowercase(), &values)
+            matches = restrict_to_header_values(matches, &name.to_ascii_lowercase(), &values)
                 .map_err(|problem| format!("{annotation}: {problem}"))?;
         } else {
             continue;
@@ -158,7 +158,8 @@ fn narrow_matches(
     }
     let mut seen = BTreeSet::new();
     matches.retain(|one| seen.insert(one.clone()));
-    let problems = dry_run::problems(&Action::error(UNAVAILABLE_STATUS).dry_run_routes(&matches, origin));
+    let problems =
+        dry_run::find_route_errors(&Action::error(UNAVAILABLE_STATUS).dry_run_routes(&matches, origin));
     match problems.into_iter().flatten().next() {
         Some(problem) => Err(format!("failed to apply {}: {problem}", applied.join(", "))),
         None => Ok(matches),
@@ -166,7 +167,7 @@ fn narrow_matches(
 }
 
 /// Restricts `matches` to the comma-separated `methods`.
-fn with_methods(matches: &[Match], methods: &str) -> Vec<Match> {
+fn restrict_to_methods(matches: &[Match], methods: &str) -> Vec<Match> {
     let methods = methods.to_ascii_uppercase();
     // Weir forwards neither of these two.
     let methods = split_list(&methods).filter(|method| !matches!(*method, "TRACE" | "CONNECT"));
@@ -188,7 +189,7 @@ fn with_methods(matches: &[Match], methods: &str) -> Vec<Match> {
 const METHODS_MAX: usize = 64;
 
 /// Restricts `matches` to requests whose header `name` has one of `values`.
-fn with_header(matches: Vec<Match>, name: &str, values: &[&str]) -> Result<Vec<Match>, String> {
+fn restrict_to_header_values(matches: Vec<Match>, name: &str, values: &[&str]) -> Result<Vec<Match>, String> {
     let pattern = header_pattern(values).map_err(|error| format!("invalid value: {error}"))?;
     let mut restricted = Vec::new();
     for mut one in matches {
@@ -233,7 +234,7 @@ fn header_pattern(values: &[&str]) -> Result<Pattern, String> {
 /// Removes the matched path before forwarding. Returns a warning if that is not possible.
 fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
     let all = |test: fn(&Path) -> bool| rule.matches.iter().all(|one| test(&one.path));
-    let keys = &mut rule.action.filters.forward_settings;
+    let keys = &mut rule.action.filters.forwarding_settings;
     let changes_path = |item: &Item| item.get("prefix").or(item.get("path")).is_some();
     let mut rewrites = keys.iter().filter(|(key, _)| *key == "rewrite");
     let is_rewritten = rewrites.any(|(_, item)| changes_path(item));
@@ -244,7 +245,7 @@ fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
         keys.push(("strip_prefix", Item::text(origin, true)));
         keys.push(("forwarded_prefix", Item::text(origin, true)));
     } else if all(|path| matches!(path, Path::Exact(_))) {
-        rule.action.filters.rewrite(origin).set("path", "/");
+        rule.action.filters.rewrite_section_mut(origin).set("path", "/");
     } else {
         return Some(format!(
             "`{PREFIX}strip-path` needs only PathPrefix or only Exact matches; it is ignored for rule {}",
@@ -255,7 +256,7 @@ fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
 }
 
 /// Returns the response status for plain HTTP requests, or `None` if the route accepts them.
-fn plain_http_status(annotations: &Annotations<'_>, is_forced: bool) -> Option<u16> {
+fn plain_http_response_status(annotations: &Annotations<'_>, is_forced: bool) -> Option<u16> {
     let schemes = ["http", "grpc", "ws"];
     let is_plain = |protocol: &str| schemes.iter().any(|one| one.eq_ignore_ascii_case(protocol));
     let protocols = annotations.get("protocols");

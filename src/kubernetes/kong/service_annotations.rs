@@ -12,13 +12,13 @@ use crate::route_model::{Path, Rule};
 
 /// Applies `path` and `host-header` of the rule's Services. As in Kong, they must agree, and `host-header` applies only if the
 /// route does not preserve the client's Host header.
-pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
+pub(crate) fn apply_service_annotations(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
     let backends = rule.action.backends.iter();
     let upstreams = backends.filter_map(|backend| backend.upstream.as_ref());
     let wanted = upstreams.map(|upstream| match &upstream.kong_settings {
         Some(settings) => (
             settings.path_prefix.clone(),
-            settings.host.clone().filter(|_| !preserves_host),
+            settings.host_header.clone().filter(|_| !preserves_host),
         ),
         None => (String::new(), None),
     });
@@ -36,13 +36,13 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
         prepend_path(rule, &path, origin);
     }
     let filters = &mut rule.action.filters;
-    let mut settings = filters.forward_settings.iter();
+    let mut settings = filters.forwarding_settings.iter();
     let has_host = settings.any(|(key, item)| *key == "rewrite" && item.get("host").is_some());
     match host {
         _ if preserves_host || has_host => {}
-        Some(host) => filters.rewrite(origin).set("host", host),
+        Some(host) => filters.rewrite_section_mut(origin).set("host", host),
         None => filters
-            .forward_settings
+            .forwarding_settings
             .push(("preserve_host", Item::text(origin, false))),
     }
 }
@@ -50,10 +50,12 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
 /// Prepends `base` to the path that the rule would otherwise forward.
 fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
     let filters = &mut rule.action.filters;
-    let mut settings = filters.forward_settings.iter();
+    let mut settings = filters.forwarding_settings.iter();
     let strips = settings.any(|(key, _)| *key == "strip_prefix");
-    filters.forward_settings.retain(|(key, _)| *key != "strip_prefix");
-    let rewrite = filters.rewrite(origin);
+    filters
+        .forwarding_settings
+        .retain(|(key, _)| *key != "strip_prefix");
+    let rewrite = filters.rewrite_section_mut(origin);
     let text = |rewrite: &Item, key| text_at(rewrite, key).map(str::to_owned);
     let literal = base.replace('$', "$$");
     let paths: BTreeSet<&Path> = rule.matches.iter().map(|one| &one.path).collect();

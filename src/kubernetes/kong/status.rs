@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::options::Options;
-use crate::report::{Condition, Status, UnenforcedSet, merge_conditions, updated_status};
+use crate::report::{Condition, StatusUpdate, UnenforcedMessages, merge_conditions, updated_status};
 use crate::resources::{Kind, Name, Objects, Problem};
 
 /// Returns the desired status of each Kong plugin, consumer and group in `results`.
-pub(crate) fn statuses<'a>(
+pub(crate) fn build_status_updates<'a>(
     results: &'a BTreeMap<(Kind, Name), Option<Problem>>,
-    unenforced: &'a UnenforcedSet,
+    unenforced: &'a UnenforcedMessages,
     objects: &'a Objects,
     options: &'a Options,
-) -> impl Iterator<Item = Status<Value>> + 'a {
+) -> impl Iterator<Item = StatusUpdate<Value>> + 'a {
     results.iter().filter_map(|((kind, name), problem)| {
         let object = objects.get(*kind, name)?;
         let metadata = object.metadata()?;

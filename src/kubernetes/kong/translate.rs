@@ -8,7 +8,7 @@ use super::declarative_config::KongFileBuilder;
 use super::plugin_set::{PluginLevel, PluginSet};
 use super::plugins::Plugins;
 use crate::options::Options;
-use crate::resources::{Grants, Name, Objects};
+use crate::resources::{Name, Objects, ReferenceGrants};
 use crate::route_model::Route;
 
 /// The maximum number of plugin sets. Each is one route of a Kong file, which can have 5,000.
@@ -17,7 +17,7 @@ const PLUGIN_SETS_MAX: usize = 4_999;
 /// Translates Kong's objects, and assigns each rule of `routes` the index of its plugin set.
 pub(crate) fn translate<'r, 'o: 'r>(
     objects: &Objects,
-    grants: &Grants,
+    grants: &ReferenceGrants,
     routes: impl Iterator<Item = &'r mut Route<'o>>,
     options: &Options,
     notes: &mut Vec<String>,
@@ -38,23 +38,23 @@ pub(crate) fn translate<'r, 'o: 'r>(
         for rule in route.rules.iter_mut().filter(|rule| !rule.is_for_plain_http()) {
             let mut class = PluginSet::default();
             class.add(&of_route, PluginLevel::Route);
-            let of_filters = plugins.resolve_list(
+            let of_filters = plugins.resolve_plugin_names(
                 &referrer,
-                &rule.action.plugins.join(","),
+                &rule.action.kong_plugin_names.join(","),
                 grants,
                 &mut differences,
             );
             class.add(&of_filters, PluginLevel::Route);
             let services: BTreeSet<Name> = rule.action.upstreams().map(|one| one.service.clone()).collect();
             for service in services {
-                let of_service = plugins.resolve_service(&service, objects, grants, &mut differences);
+                let of_service = plugins.resolve_service_plugins(&service, objects, grants, &mut differences);
                 class.add(&of_service, PluginLevel::Service);
             }
             let namespace = &referrer.1.namespace;
             for plugin in class.route_plugins.union(&class.service_plugins) {
                 referrers.insert((plugin.clone(), namespace.clone()));
                 differences.extend(consumers.scope_warnings(plugin, namespace));
-                if consumers.is_plugin_scoped(plugin, namespace) {
+                if consumers.is_plugin_consumer_scoped(plugin, namespace) {
                     class.namespace = Some(namespace.clone());
                 }
             }
@@ -64,12 +64,12 @@ pub(crate) fn translate<'r, 'o: 'r>(
                 let message = "the maximum number of plugin combinations has been reached; requests are rejected with 503";
                 differences.push((referrer.clone(), message.to_owned()));
                 class = PluginSet {
-                    rejects_all: true,
+                    rejects_all_requests: true,
                     ..PluginSet::default()
                 };
             }
             let next = classes.len();
-            rule.plugin_set = *classes.entry(class).or_insert(next);
+            rule.plugin_set_index = *classes.entry(class).or_insert(next);
         }
     }
     differences.sort();
@@ -80,7 +80,7 @@ pub(crate) fn translate<'r, 'o: 'r>(
         warnings: differences,
         ..KongConfig::default()
     };
-    if classes.len() == 1 && plugins.global().next().is_none() && consumers.is_empty() {
+    if classes.len() == 1 && plugins.global_plugins().next().is_none() && consumers.is_empty() {
         return config;
     }
     let mut by_number = vec![PluginSet::default(); classes.len()];

@@ -9,7 +9,7 @@ use crate::document::text_at;
 use crate::gateway_api::Listener;
 use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::limit_policy::LimitPolicySpec;
-use crate::resources::{Kind, Name, Object, Objects, is_alphanumeric_or, origin};
+use crate::resources::{Kind, Name, Objects, ParsedObject, is_alphanumeric_or, origin};
 use crate::route_model::Route;
 use crate::route_table::PolicyTargetId;
 use crate::validation::is_enforcing;
@@ -35,10 +35,10 @@ pub(crate) struct LimitPolicies<'o> {
 
 /// One parsed `LimitPolicy`.
 pub(super) struct Policy<'o> {
-    pub(super) object: Object<'o, LimitPolicySpec>,
+    pub(super) object: ParsedObject<'o, LimitPolicySpec>,
     pub(super) rules: Vec<PolicyRule>,
     /// Messages that describe the invalid parts and their effects.
-    pub(super) problems: Vec<String>,
+    pub(super) problem_messages: Vec<String>,
 }
 
 /// One rule of a `LimitPolicy`, before it is bound to routes or upstreams.
@@ -46,11 +46,11 @@ pub(super) struct PolicyRule {
     /// The rule's name in the policy, or else its index.
     pub(super) label: String,
     /// The rule's configuration; `None` if no part of it is valid.
-    pub(super) item: Option<Item>,
+    pub(super) rule_config: Option<Item>,
     /// Whether the rule has a `deny` list that cannot be enforced, so that its routes must reject all requests.
-    pub(super) closes_routes: bool,
+    pub(super) fails_routes_closed: bool,
     /// Whether the rule is a default, which a policy with a more specific target replaces.
-    pub(super) is_default: bool,
+    pub(super) is_overridable_default: bool,
 }
 
 impl<'o> LimitPolicies<'o> {
@@ -78,7 +78,7 @@ impl<'o> LimitPolicies<'o> {
         let section = self.for_target(Kind::Gateway, gateway, Some(&listener.name));
         let whole = self.for_target(Kind::Gateway, gateway, None);
         whole
-            .chain(section.filter(|_| listener.set_index.is_none()))
+            .chain(section.filter(|_| listener.listener_set_index.is_none()))
             .collect()
     }
 
@@ -86,12 +86,12 @@ impl<'o> LimitPolicies<'o> {
     pub(crate) fn has_policy_for(&self, route: &Route<'_>) -> bool {
         let sections = route.rules.iter().map(|rule| Some(&*rule.label)).chain([None]);
         let of_route = sections.flat_map(|section| self.for_target(route.kind, route.name, section));
-        let services = route.services.iter();
+        let services = route.referenced_services.iter();
         let of_services = services.flat_map(|service| self.for_target(Kind::Service, service, None));
         let mut rules = of_route
             .chain(of_services)
             .flat_map(|(policy, _)| &self.policies[policy].rules);
-        rules.any(|rule| rule.item.as_ref().is_some_and(is_enforcing))
+        rules.any(|rule| rule.rule_config.as_ref().is_some_and(is_enforcing))
     }
 
     pub(super) fn for_target(
@@ -108,7 +108,7 @@ impl<'o> LimitPolicies<'o> {
 }
 
 impl<'o> Policy<'o> {
-    fn new(object: Object<'o, LimitPolicySpec>) -> Self {
+    fn new(object: ParsedObject<'o, LimitPolicySpec>) -> Self {
         let origin = origin(Kind::LimitPolicy, object.name);
         let Name { namespace, name } = object.name;
         let mut taken = BTreeSet::new();
@@ -139,22 +139,22 @@ impl<'o> Policy<'o> {
             }
             PolicyRule {
                 label,
-                is_default: is_default.is_some_and(|item| item.as_text() == Some("true")),
-                item: Some(item),
-                closes_routes: false,
+                is_overridable_default: is_default.is_some_and(|item| item.as_text() == Some("true")),
+                rule_config: Some(item),
+                fails_routes_closed: false,
             }
         });
         let rules = rules.collect();
         Self {
             rules,
-            problems,
+            problem_messages: problems,
             object,
         }
     }
 
     /// Whether the policy has at least one enforceable rule.
     pub(super) fn has_rules(&self) -> bool {
-        self.rules.iter().any(|rule| rule.item.is_some())
+        self.rules.iter().any(|rule| rule.rule_config.is_some())
     }
 }
 

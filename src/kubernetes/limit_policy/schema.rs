@@ -65,7 +65,7 @@ pub(crate) fn validate(spec: &Value) -> Result<(), String> {
 
 /// Checks `value` against the schema keywords that [`spec_schema`] uses. An error holds the field path and the message.
 fn check_schema(value: &Value, schema: &Value, path: &str) -> Result<(), (String, String)> {
-    if let Some(problem) = problem(value, schema) {
+    if let Some(problem) = shallow_schema_violation(value, schema) {
         return Err((path.to_owned(), problem));
     }
     if schema["type"].is_null() {
@@ -86,7 +86,7 @@ fn check_schema(value: &Value, schema: &Value, path: &str) -> Result<(), (String
 }
 
 /// Returns the schema violation of `value` itself, without checking its fields and items.
-fn problem(value: &Value, schema: &Value) -> Option<String> {
+fn shallow_schema_violation(value: &Value, schema: &Value) -> Option<String> {
     let expected = schema["type"].as_str()?;
     let has_type = match expected {
         "array" => value.is_array(),

@@ -25,7 +25,7 @@ enum TargetLevel {
 #[derive(Default)]
 struct RuleScope {
     /// The names of the proxy routes.
-    routes: Vec<String>,
+    route_names: Vec<String>,
     /// The proxy's upstreams by Service, each with whether a route to it requires authentication.
     upstreams: BTreeMap<Name, BTreeMap<String, bool>>,
     /// Whether any of the routes requires authentication.
@@ -35,34 +35,36 @@ struct RuleScope {
 impl LimitPolicies<'_> {
     /// Returns the rate limit rules for the routes in `table`, and the effects of the policies. `common` has the other
     /// configuration sections.
-    pub(crate) fn rules(
+    pub(crate) fn build_rate_limit_rules(
         &mut self,
         table: &RouteTable<'_>,
         routes: &[Route<'_>],
         common: &Item,
         requires_auth: &dyn Fn(&ProxyRoute<'_>) -> bool,
     ) -> (Vec<Item>, PolicyEffects) {
-        let (scopes, _) = self.scopes(table, routes, requires_auth);
+        let (scopes, _) = self.rule_scopes(table, routes, requires_auth);
         self.validate(&scopes, common);
-        let (scopes, mut effects) = self.scopes(table, routes, requires_auth);
+        let (scopes, mut effects) = self.rule_scopes(table, routes, requires_auth);
         let mut rules = Vec::new();
         for ((policy, rule), scope) in &scopes {
             let policy = &self.policies[*policy];
             let (rule, has_one_target) = (&policy.rules[*rule], policy.object.spec.target_refs.len() == 1);
-            if let Some(item) = &rule.item {
+            if let Some(item) = &rule.rule_config {
                 rules.extend(scope.scoped_rules(item, has_one_target));
             }
-            if rule.closes_routes {
-                effects.closed_routes.extend(scope.routes.iter().cloned());
+            if rule.fails_routes_closed {
+                effects
+                    .fail_closed_routes
+                    .extend(scope.route_names.iter().cloned());
                 let upstreams = scope.upstreams.values().flat_map(BTreeMap::keys);
-                effects.closed_upstreams.extend(upstreams.cloned());
+                effects.fail_closed_upstreams.extend(upstreams.cloned());
             }
         }
         (rules, effects)
     }
 
     /// Returns the scope of each rule, by policy index and rule index, and the targets in use.
-    fn scopes(
+    fn rule_scopes(
         &self,
         table: &RouteTable<'_>,
         routes: &[Route<'_>],
@@ -87,13 +89,13 @@ impl LimitPolicies<'_> {
                 .filter(|(_, (level, _))| *level != TargetLevel::Service);
             for (policy, (level, targets)) in by_route {
                 for (index, rule) in self.policies[*policy].rules.iter().enumerate() {
-                    if rule.is_default && deepest > Some(*level) {
+                    if rule.is_overridable_default && deepest > Some(*level) {
                         continue;
                     }
                     let used = targets.iter().map(|target| (*policy, *target));
                     effects.used_targets.extend(used);
                     let scope = scopes.entry((*policy, index)).or_default();
-                    scope.routes.push(one.name.clone());
+                    scope.route_names.push(one.name.clone());
                     scope.requires_auth |= has_auth;
                 }
             }
@@ -160,7 +162,7 @@ impl LimitPolicies<'_> {
             let rules = policy.rules.iter().enumerate().filter_map(|(index, rule)| {
                 let scope = scopes.get(&(policy_index, index));
                 let requires_auth = scope.is_none_or(|scope| scope.requires_auth);
-                let mut item = rule.item.clone()?;
+                let mut item = rule.rule_config.clone()?;
                 item.set("route", dry_run::STUB_ROUTES[usize::from(requires_auth)]);
                 Some(item)
             });
@@ -168,15 +170,15 @@ impl LimitPolicies<'_> {
         });
         let checked = dry_run::rules(groups.collect(), common);
         for (policy, checked) in self.policies.iter_mut().zip(checked) {
-            let rules = policy.rules.iter_mut().filter(|rule| rule.item.is_some());
+            let rules = policy.rules.iter_mut().filter(|rule| rule.rule_config.is_some());
             for (rule, checked) in rules.zip(checked) {
                 let (label, effect) = (&rule.label, dry_run::describe_effect(&checked));
                 for problem in &checked.problems {
                     let message = format!("rule `{label}`: {problem} ({effect})");
-                    policy.problems.push(message);
+                    policy.problem_messages.push(message);
                 }
-                rule.closes_routes = checked.closes_routes;
-                rule.item = checked.rule.map(|mut item| {
+                rule.fails_routes_closed = checked.fails_routes_closed;
+                rule.rule_config = checked.rule.map(|mut item| {
                     item.take("route");
                     item
                 });
@@ -191,17 +193,17 @@ pub(crate) struct PolicyEffects {
     /// The policy targets that at least one route uses.
     pub(super) used_targets: BTreeSet<PolicyTargetId>,
     /// The routes and upstreams with a `deny` list that cannot be enforced.
-    closed_routes: BTreeSet<String>,
-    closed_upstreams: BTreeSet<String>,
+    fail_closed_routes: BTreeSet<String>,
+    fail_closed_upstreams: BTreeSet<String>,
 }
 
 impl PolicyEffects {
     /// Whether `route` must reject all requests.
-    pub(crate) fn closes_route(&self, route: &ProxyRoute<'_>) -> bool {
+    pub(crate) fn fails_route_closed(&self, route: &ProxyRoute<'_>) -> bool {
         let mut upstreams = route.action.upstreams();
-        self.closed_routes.contains(&route.name)
-            || !self.closed_upstreams.is_empty()
-                && upstreams.any(|one| self.closed_upstreams.contains(&one.name()))
+        self.fail_closed_routes.contains(&route.name)
+            || !self.fail_closed_upstreams.is_empty()
+                && upstreams.any(|one| self.fail_closed_upstreams.contains(&one.name()))
     }
 }
 
@@ -211,9 +213,9 @@ impl RuleScope {
     fn scoped_rules(&self, rule: &Item, has_one_target: bool) -> Vec<Item> {
         let origin = rule.origin();
         let mut rules = Vec::new();
-        if !self.routes.is_empty() {
+        if !self.route_names.is_empty() {
             let mut rule = rule.clone();
-            rule.put("route", Item::texts(origin, &self.routes));
+            rule.put("route", Item::texts(origin, &self.route_names));
             rules.push(rule);
         }
         let name = text_at(rule, "name").unwrap_or_default();

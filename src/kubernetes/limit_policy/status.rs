@@ -8,18 +8,20 @@ use super::policies::{LimitPolicies, Policy, target_kind};
 use super::scope::PolicyEffects;
 use crate::gateway_api::Gateway;
 use crate::options::Options;
-use crate::report::{ANCESTORS_MAX, Condition, Status, StatusEntry, UnenforcedSet, multi_controller_status};
+use crate::report::{
+    ANCESTORS_MAX, Condition, StatusEntry, StatusUpdate, UnenforcedMessages, multi_controller_status,
+};
 use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::limit_policy::LimitPolicySpec;
-use crate::resources::{Kind, Name, Object, Objects, Problem, array_items};
+use crate::resources::{Kind, Name, Objects, ParsedObject, Problem, array_items};
 
 /// Returns the status of a `LimitPolicy`. `entries` has each target's reference, its conditions and whether a route uses it.
 /// Returns `None` if Weir has no entries to write or remove.
 fn policy_status(
-    policy: &Object<'_, LimitPolicySpec>,
+    policy: &ParsedObject<'_, LimitPolicySpec>,
     entries: impl Iterator<Item = (Value, Vec<Condition>, bool)>,
     options: &Options,
-) -> Option<Status<Value>> {
+) -> Option<StatusUpdate<Value>> {
     let current = policy.status.to_value();
 
     // With several Weir releases in a cluster, the one that enforces the policy for a target reports on it alone.
@@ -49,23 +51,23 @@ fn policy_status(
 
 impl LimitPolicies<'_> {
     /// Reports the invalid parts of the policies that apply to a route.
-    pub(crate) fn report_problems(&self, effects: &PolicyEffects, unenforced: &mut UnenforcedSet) {
+    pub(crate) fn report_problems(&self, effects: &PolicyEffects, unenforced: &mut UnenforcedMessages) {
         let indexes: BTreeSet<usize> = effects.used_targets.iter().map(|(policy, _)| *policy).collect();
         for policy in indexes.into_iter().map(|index| &self.policies[index]) {
             let key = (Kind::LimitPolicy, policy.object.name.clone());
-            for problem in &policy.problems {
+            for problem in &policy.problem_messages {
                 unenforced.add(key.clone(), problem.clone());
             }
         }
     }
 
     /// Reports the targets that do not exist or are not supported.
-    pub(crate) fn report_targets(&self, objects: &Objects, unenforced: &mut UnenforcedSet) {
+    pub(crate) fn report_invalid_targets(&self, objects: &Objects, unenforced: &mut UnenforcedMessages) {
         for Policy { object, .. } in &self.policies {
             for target in &object.spec.target_refs {
                 let namespace = &object.name.namespace;
                 let problem = target_problem(target, namespace, objects).map(|problem| problem.message);
-                let problem = problem.or_else(|| missing_section(target, namespace, objects));
+                let problem = problem.or_else(|| missing_section_message(target, namespace, objects));
                 unenforced.extend(problem.map(|message| ((Kind::LimitPolicy, object.name.clone()), message)));
             }
         }
@@ -74,15 +76,15 @@ impl LimitPolicies<'_> {
     /// Returns the status of each policy, which shows for each target whether the policy is enforced.
     pub(crate) fn statuses(
         &self,
-        (effects, unenforced): (&PolicyEffects, &UnenforcedSet),
+        (effects, unenforced): (&PolicyEffects, &UnenforcedMessages),
         gateways: &[Gateway<'_>],
         objects: &Objects,
         options: &Options,
-    ) -> Vec<Status<Value>> {
+    ) -> Vec<StatusUpdate<Value>> {
         let status = |(policy_index, policy): (usize, &Policy<'_>)| {
             let namespace = &policy.object.name.namespace;
             let issue = unenforced.message_for(&(Kind::LimitPolicy, policy.object.name.clone()));
-            let issue = issue.or_else(|| policy.problems.first().cloned());
+            let issue = issue.or_else(|| policy.problem_messages.first().cloned());
             let invalid = issue.as_ref().filter(|_| !policy.has_rules());
             let invalid = invalid.map(|message| Problem::new("Invalid", message));
             let entries = policy.object.spec.target_refs.iter().enumerate();
@@ -91,7 +93,7 @@ impl LimitPolicies<'_> {
                     .or_else(|| foreign_gateway_problem(target, namespace, gateways));
                 let rejection = missing.as_ref().or(invalid.as_ref());
                 let is_used = effects.used_targets.contains(&(policy_index, index));
-                let conditions = conditions(rejection, is_used, issue.as_deref());
+                let conditions = policy_conditions(rejection, is_used, issue.as_deref());
                 (ancestor_ref(target, namespace), conditions, is_used)
             });
             policy_status(&policy.object, entries, options)
@@ -101,7 +103,7 @@ impl LimitPolicies<'_> {
 }
 
 /// Returns the conditions for one target of a policy. `issue` describes the policy's invalid parts.
-fn conditions(rejection: Option<&Problem>, is_used: bool, issue: Option<&str>) -> Vec<Condition> {
+fn policy_conditions(rejection: Option<&Problem>, is_used: bool, issue: Option<&str>) -> Vec<Condition> {
     let unused = (!is_used).then(|| {
         let message = "no route served by Weir uses this target, or more specific policies override all of its default rules";
         Problem::new("NotReached", message)
@@ -153,7 +155,7 @@ fn foreign_gateway_problem(
 }
 
 /// Returns a message if the `sectionName` of `target` matches no listener or rule.
-fn missing_section(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<String> {
+fn missing_section_message(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<String> {
     let section = target.section_name.as_ref()?;
     let (kind, name) = (target_kind(target)?, Name::new(namespace, &*target.name));
     let object = objects.get(kind, &name)?.to_value();

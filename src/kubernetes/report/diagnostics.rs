@@ -1,6 +1,6 @@
 //! Collects warnings about objects during the translation.
 
-use super::unenforced::UnenforcedSet;
+use super::unenforced::UnenforcedMessages;
 use crate::resources::ObjectKey;
 
 /// Event messages, each with its object.
@@ -12,7 +12,7 @@ pub(crate) struct Diagnostics {
     /// The warnings, each of which becomes an Event.
     pub(crate) warnings: Warnings,
     /// The limits and access rules that are not enforced as written.
-    pub(crate) unenforced: UnenforcedSet,
+    pub(crate) unenforced: UnenforcedMessages,
 }
 
 impl Diagnostics {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::status::Status;
+use super::status::StatusUpdate;
 use crate::options::Options;
-use crate::resources::{Json, Kind, Manifest, Name, ObjectKey, Objects, array_items};
+use crate::resources::{CanonicalJson, Kind, Manifest, Name, ObjectKey, Objects, array_items};
 
 /// The maximum number of Events per translation, because the API server keeps each for an hour. Advisories are dropped first.
 const EVENTS_MAX: usize = 1_000;
@@ -40,7 +40,7 @@ pub struct Event {
 pub(crate) struct StatusCollector<'o> {
     objects: &'o Objects,
     options: &'o Options,
-    statuses: Vec<Status>,
+    statuses: Vec<StatusUpdate>,
     events: BTreeSet<Event>,
 }
 
@@ -55,15 +55,15 @@ impl<'o> StatusCollector<'o> {
     }
 
     /// Adds the desired `statuses`, and an Event for each problem in their conditions.
-    pub(crate) fn extend(&mut self, statuses: impl IntoIterator<Item = Status<Value>>) {
+    pub(crate) fn extend(&mut self, statuses: impl IntoIterator<Item = StatusUpdate<Value>>) {
         for desired in statuses {
             let (kind, name) = (desired.kind, desired.name);
             for (reason, message) in problems(&desired.status, self.options) {
                 self.add_event((kind, name.clone()), reason, message.to_owned());
             }
-            let status = Json::from(desired.status);
+            let status = CanonicalJson::from(desired.status);
             if self.objects.get(kind, &name).map(Manifest::status) != Some(&status) {
-                self.statuses.push(Status {
+                self.statuses.push(StatusUpdate {
                     kind,
                     name,
                     resource_version: desired.resource_version,
@@ -78,7 +78,7 @@ impl<'o> StatusCollector<'o> {
     }
 
     /// Returns the changed statuses and all Events, including one for each of the `warnings`.
-    pub(crate) fn finish(mut self, warnings: Vec<(ObjectKey, String)>) -> (Vec<Status>, Vec<Event>) {
+    pub(crate) fn finish(mut self, warnings: Vec<(ObjectKey, String)>) -> (Vec<StatusUpdate>, Vec<Event>) {
         for (key, message) in warnings {
             self.add_event(key, "NoEquivalent", message);
         }

@@ -4,11 +4,11 @@ use serde_json::{Map, Value, json};
 
 use super::conditions::{Condition, merge_conditions};
 use crate::options::Options;
-use crate::resources::{Json, Kind, Metadata, Name};
+use crate::resources::{CanonicalJson, Kind, Metadata, Name};
 
 /// The desired `status` of an object.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Status<S = Json> {
+pub struct StatusUpdate<S = CanonicalJson> {
     /// The object's kind.
     pub kind: Kind,
     /// The object's name.
@@ -30,12 +30,12 @@ pub(crate) fn updated_status(
     object: (&Name, &Metadata),
     current: Value,
     new: Value,
-) -> Status<Value> {
+) -> StatusUpdate<Value> {
     let fields = |value| match value {
         Value::Object(fields) => fields,
         _ => Map::new(),
     };
-    Status {
+    StatusUpdate {
         kind,
         name: object.0.clone(),
         resource_version: object.1.resource_version.clone(),
@@ -58,7 +58,7 @@ pub(crate) fn multi_controller_status(
     status: Value,
     new: impl Iterator<Item = StatusEntry>,
     options: &Options,
-) -> Option<Status<Value>> {
+) -> Option<StatusUpdate<Value>> {
     let (list, key, max) = match kind {
         Kind::HttpRoute | Kind::GrpcRoute => ("parents", "parentRef", PARENTS_MAX),
         _ => ("ancestors", "ancestorRef", ANCESTORS_MAX),

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::resources::{Kind, Name, ObjectKey};
 
 /// The maximum number of messages per object, because a status condition has a limited size.
-const MESSAGES_MAX: usize = 8;
+const MESSAGES_PER_OBJECT_MAX: usize = 8;
 
 /// An object with a limit or access rule that is not enforced as written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unenforced {
+pub struct UnenforcedObject {
     /// The object's kind.
     pub kind: Kind,
     /// The object's name.
@@ -20,12 +20,12 @@ pub struct Unenforced {
 
 /// Collects messages about unenforced limits and access rules, by object.
 #[derive(Debug, Default)]
-pub(crate) struct UnenforcedSet(BTreeMap<ObjectKey, BTreeSet<String>>);
+pub(crate) struct UnenforcedMessages(BTreeMap<ObjectKey, BTreeSet<String>>);
 
-impl UnenforcedSet {
+impl UnenforcedMessages {
     pub(crate) fn add(&mut self, key: ObjectKey, message: String) {
         let messages = self.0.entry(key).or_default();
-        if messages.len() < MESSAGES_MAX {
+        if messages.len() < MESSAGES_PER_OBJECT_MAX {
             messages.insert(message);
         }
     }
@@ -41,8 +41,8 @@ impl UnenforcedSet {
         self.0.get(key).map(join_messages)
     }
 
-    pub(crate) fn into_list(self) -> Vec<Unenforced> {
-        let entry = |((kind, name), messages)| Unenforced {
+    pub(crate) fn into_list(self) -> Vec<UnenforcedObject> {
+        let entry = |((kind, name), messages)| UnenforcedObject {
             kind,
             name,
             message: join_messages(&messages),

@@ -12,10 +12,10 @@ use x509_cert::der::Decode as _;
 use super::hostname::Hostname;
 use super::kind::Kind;
 use super::objects::{Name, Objects};
-use super::parse::Reference;
+use super::parse::ObjectReference;
 use super::problem::Problem;
-use super::reference_grants::Grants;
-use super::spec::core::DataObject;
+use super::reference_grants::ReferenceGrants;
+use super::spec::core::SecretOrConfigMap;
 
 /// The maximum number of certificates in a chain, and the maximum PEM size, that the proxy accepts.
 const CHAIN_LENGTH_MAX: usize = 16;
@@ -24,7 +24,7 @@ const PEM_BYTES_MAX: usize = 1 << 20;
 /// A certificate with its chain, and its key, as PEM.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Certificate {
-    pub(crate) cert: String,
+    pub(crate) chain_pem: String,
     pub(crate) key: String,
     /// The hosts that the certificate is served for. If empty, the hosts of its listener apply.
     pub(crate) hosts: Vec<Hostname>,
@@ -41,7 +41,7 @@ impl std::fmt::Debug for Certificate {
 #[derive(Clone, Copy)]
 pub(crate) struct CertificateLoader<'o> {
     pub(crate) objects: &'o Objects,
-    pub(crate) grants: &'o Grants,
+    pub(crate) grants: &'o ReferenceGrants,
 }
 
 impl CertificateLoader<'_> {
@@ -49,17 +49,17 @@ impl CertificateLoader<'_> {
     /// all problems except a missing `ReferenceGrant`.
     pub(crate) fn certificate_for(
         self,
-        reference: &Reference,
+        reference: &ObjectReference,
         (from, namespace): (Kind, &str),
         invalid: &'static str,
     ) -> Result<Certificate, Problem> {
-        let name = reference.target(namespace);
+        let name = reference.target_name(namespace);
         if self.objects.is_assumed_valid(Kind::Secret, &name)
             && self.grants.permits((from, namespace), Kind::Secret, &name)
         {
             // File names, which `weir check` does not open.
             return Ok(Certificate {
-                cert: "assumed.crt".to_owned(),
+                chain_pem: "assumed.crt".to_owned(),
                 key: "assumed.key".to_owned(),
                 hosts: Vec::new(),
             });
@@ -76,7 +76,7 @@ impl CertificateLoader<'_> {
             let key = text("tls.key")?;
             check_key_pair(&cert, &key)?;
             Ok(Certificate {
-                cert,
+                chain_pem: cert,
                 key,
                 hosts: Vec::new(),
             })
@@ -88,7 +88,7 @@ impl CertificateLoader<'_> {
     /// missing or invalid `ConfigMap`, and for a reference to another kind.
     pub(crate) fn ca_certificates(
         self,
-        reference: &Reference,
+        reference: &ObjectReference,
         namespace: &str,
         reasons: [&'static str; 2],
     ) -> Result<String, Problem> {
@@ -97,7 +97,7 @@ impl CertificateLoader<'_> {
         let found = found.and_then(|text| extract_pem(text.clone().into_bytes()));
         let found = found.filter(|pem| is_ca_bundle(pem));
         found.ok_or_else(|| {
-            let name = reference.target(namespace);
+            let name = reference.target_name(namespace);
             let message = format!("ConfigMap `{name}` has no valid CA certificates in `ca.crt`");
             Problem::new(reasons[0], message)
         })
@@ -107,7 +107,7 @@ impl CertificateLoader<'_> {
     /// `unresolved`.
     pub(crate) fn ca_bundle(
         self,
-        references: &[Reference],
+        references: &[ObjectReference],
         namespace: &str,
         wrong_kind: &'static str,
         unresolved: &mut Option<Problem>,
@@ -124,8 +124,8 @@ impl CertificateLoader<'_> {
 
     /// Loads the CA certificates from a Secret in Kong's format, which has them under `cert`.
     pub(crate) fn kong_ca_certificates(self, name: &Name) -> Result<String, Problem> {
-        let secret = self.objects.parse::<DataObject>(Kind::Secret, name);
-        let found = secret.and_then(|secret| extract_pem(secret.decoded("cert")?.into_bytes()));
+        let secret = self.objects.parse::<SecretOrConfigMap>(Kind::Secret, name);
+        let found = secret.and_then(|secret| extract_pem(secret.decoded_value("cert")?.into_bytes()));
         found.filter(|pem| is_ca_bundle(pem)).ok_or_else(|| {
             let message = format!("Secret `{name}` is missing or has no valid CA certificates in `cert`");
             Problem::new("InvalidCACertificateRef", message)
@@ -140,29 +140,33 @@ impl CertificateLoader<'_> {
         if self.objects.is_assumed_valid(Kind::Secret, name) {
             return Ok((Some("assumed.crt".to_owned()), None));
         }
-        let secret = self.objects.parse::<DataObject>(Kind::Secret, name);
+        let secret = self.objects.parse::<SecretOrConfigMap>(Kind::Secret, name);
         let secret = secret
             .ok_or_else(|| Problem::new("InvalidCertificateRef", format!("Secret `{name}` not found")))?;
-        let authorities = secret.decoded("ca.crt");
+        let authorities = secret.decoded_value("ca.crt");
         let authorities = authorities.and_then(|text| extract_pem(text.into_bytes()));
         let has_client = secret.data.contains_key("tls.crt");
-        let client = has_client.then(|| self.named_certificate(name));
+        let client = has_client.then(|| self.load_from_secret(name));
         Ok((authorities.filter(|pem| is_ca_bundle(pem)), client.transpose()?))
     }
 
     /// Loads the certificate in the Secret `name`. The caller must be permitted to use that Secret.
-    pub(crate) fn named_certificate(self, name: &Name) -> Result<Certificate, Problem> {
+    pub(crate) fn load_from_secret(self, name: &Name) -> Result<Certificate, Problem> {
         let owner = (Kind::Gateway, &*name.namespace);
-        self.certificate_for(&Reference::named(&name.name), owner, "InvalidCertificateRef")
+        self.certificate_for(
+            &ObjectReference::named(&name.name),
+            owner,
+            "InvalidCertificateRef",
+        )
     }
 
     fn load_data(
         self,
-        reference: &Reference,
+        reference: &ObjectReference,
         kind: Kind,
         (from, namespace): (Kind, &str),
         [missing, unknown]: [&'static str; 2],
-    ) -> Result<DataObject, Problem> {
+    ) -> Result<SecretOrConfigMap, Problem> {
         let expected = kind.resource().kind;
         let actual = reference.kind.as_deref().unwrap_or(expected);
         if !reference.group.is_empty() || actual != expected {
@@ -172,7 +176,7 @@ impl CertificateLoader<'_> {
             );
             return Err(Problem::new(unknown, message));
         }
-        let name = reference.target(namespace);
+        let name = reference.target_name(namespace);
         if !self.grants.permits((from, namespace), kind, &name) {
             let from = from.resource().kind;
             let message = format!(

@@ -112,7 +112,7 @@ impl fmt::Display for Hostname {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Hostname {
+    fn parse_or_any(text: &str) -> Hostname {
         Hostname::parse(text).unwrap_or(Hostname::Any)
     }
 
@@ -127,14 +127,14 @@ mod tests {
             ("a.example.com", "b.example.com", None),
             ("", "*.example.com", Some("*.example.com")),
         ] {
-            let intersection = intersection.map(read);
+            let intersection = intersection.map(parse_or_any);
             assert_eq!(
-                read(one).intersection(&read(other)),
+                parse_or_any(one).intersection(&parse_or_any(other)),
                 intersection.as_ref(),
                 "{one} {other}"
             );
             assert_eq!(
-                read(other).intersection(&read(one)),
+                parse_or_any(other).intersection(&parse_or_any(one)),
                 intersection.as_ref(),
                 "{other} {one}"
             );

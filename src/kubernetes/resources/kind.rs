@@ -69,7 +69,7 @@ impl Kind {
 
     /// Returns the API group, version and names of this kind.
     #[must_use]
-    pub fn resource(self) -> Resource {
+    pub fn resource(self) -> ApiResource {
         let (group, version, plural, kind) = match self {
             Self::GatewayClass => (GATEWAY_API_GROUP, "v1", "gatewayclasses", "GatewayClass"),
             Self::Gateway => (GATEWAY_API_GROUP, "v1", "gateways", "Gateway"),
@@ -91,7 +91,7 @@ impl Kind {
             Self::KongConsumer => (KONG_GROUP, "v1", "kongconsumers", "KongConsumer"),
             Self::KongConsumerGroup => (KONG_GROUP, "v1beta1", "kongconsumergroups", "KongConsumerGroup"),
         };
-        Resource {
+        ApiResource {
             group,
             version,
             plural,
@@ -115,7 +115,7 @@ pub(crate) const GATEWAY_API_GROUP: &str = "gateway.networking.k8s.io";
 
 /// The API group, version and names of a resource kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Resource {
+pub struct ApiResource {
     /// The API group; empty for the core group.
     pub group: &'static str,
     /// The API version that Weir reads.

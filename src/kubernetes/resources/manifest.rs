@@ -9,9 +9,9 @@ use serde_json::Value;
 
 /// A JSON value stored as text with sorted keys, so that equal values have equal text. Clones share the text.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Json(Option<Arc<str>>);
+pub struct CanonicalJson(Option<Arc<str>>);
 
-impl Json {
+impl CanonicalJson {
     /// The JSON value `null`.
     pub(crate) const NULL: Self = Self(None);
 
@@ -30,7 +30,7 @@ impl Json {
     }
 }
 
-impl From<Value> for Json {
+impl From<Value> for CanonicalJson {
     fn from(mut value: Value) -> Self {
         value.sort_all_objects();
         let text = || serde_json::to_string(&value).expect("the keys of a JSON value are texts");
@@ -38,7 +38,7 @@ impl From<Value> for Json {
     }
 }
 
-impl fmt::Debug for Json {
+impl fmt::Debug for CanonicalJson {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.text())
     }
@@ -48,9 +48,9 @@ impl fmt::Debug for Json {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
     /// The object without its `resourceVersion` and `status`.
-    content: Json,
+    content: CanonicalJson,
     version: Option<Arc<str>>,
-    status: Json,
+    status: CanonicalJson,
 }
 
 impl Manifest {
@@ -62,7 +62,7 @@ impl Manifest {
 
     /// Returns the object's `status`.
     #[must_use]
-    pub fn status(&self) -> &Json {
+    pub fn status(&self) -> &CanonicalJson {
         &self.status
     }
 
@@ -79,7 +79,7 @@ impl Manifest {
         if let Some(version) = self.version() {
             object["metadata"]["resourceVersion"] = version.into();
         }
-        if self.status != Json::NULL {
+        if self.status != CanonicalJson::NULL {
             object["status"] = self.status.to_value();
         }
         object
@@ -128,14 +128,14 @@ mod tests {
 
     use super::*;
 
-    fn route(version: &str, host: &str, status: &str) -> Value {
+    fn route_manifest(version: &str, host: &str, status: &str) -> Value {
         json!({"metadata": {"name": "a", "resourceVersion": version}, "spec": {"host": host}, "status": {"is": status}})
     }
 
     #[test]
     fn nothing_of_an_object_is_lost() {
         for object in [
-            route("7", "ü\"\n", "fine"),
+            route_manifest("7", "ü\"\n", "fine"),
             json!({"spec": [1, -2, 0.5, null]}),
             json!(3),
         ] {
@@ -145,9 +145,9 @@ mod tests {
 
     #[test]
     fn only_version_and_status_say_nothing_new() {
-        let first = Manifest::from(route("1", "a", "new"));
-        assert!(first.has_same_content(&route("2", "a", "fine").into()));
-        assert!(!first.has_same_content(&route("2", "b", "new").into()));
+        let first = Manifest::from(route_manifest("1", "a", "new"));
+        assert!(first.has_same_content(&route_manifest("2", "a", "fine").into()));
+        assert!(!first.has_same_content(&route_manifest("2", "b", "new").into()));
     }
 
     #[test]

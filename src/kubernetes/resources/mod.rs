@@ -24,16 +24,17 @@ pub(crate) mod spec;
 
 pub(crate) use certificates::{Certificate, CertificateLoader};
 pub(crate) use hostname::Hostname;
+pub use kind::{ApiResource, Kind};
 pub(crate) use kind::{GATEWAY_API_GROUP, WEIR_GROUP};
-pub use kind::{Kind, Resource};
-pub use manifest::{Json, Manifest};
+pub use manifest::{CanonicalJson, Manifest};
 pub(crate) use names::{
-    has_name_characters, is_alphanumeric_or, matches_wildcard, shorten_to_label, with_hash,
+    has_only_name_characters, is_alphanumeric_or, matches_wildcard, shorten_to_dns_label, with_hash,
 };
 pub use objects::{Name, Objects};
 pub(crate) use objects::{ObjectKey, origin, origin_key};
 pub(crate) use parse::{
-    Lenient, Metadata, Object, Reference, array_items, parse_error_prefix, prefixed_annotations, split_list,
+    Lenient, Metadata, ObjectReference, ParsedObject, array_items, parse_error_prefix, prefixed_annotations,
+    split_list,
 };
 pub(crate) use problem::{Problem, unsupported};
-pub(crate) use reference_grants::Grants;
+pub(crate) use reference_grants::ReferenceGrants;

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 const LABEL_BYTES_MAX: usize = 63;
 
 /// Returns `text` if it fits into a label, or else its beginning with a hash.
-pub(crate) fn shorten_to_label(text: &str) -> String {
+pub(crate) fn shorten_to_dns_label(text: &str) -> String {
     if text.len() <= LABEL_BYTES_MAX {
         return text.to_owned();
     }
@@ -20,7 +20,7 @@ pub(crate) fn is_alphanumeric_or(text: &str, others: &str) -> bool {
 }
 
 /// Whether `text` has only the characters that the API server allows in object names.
-pub(crate) fn has_name_characters(text: &str) -> bool {
+pub(crate) fn has_only_name_characters(text: &str) -> bool {
     is_alphanumeric_or(text, "-.") && !text.contains(|c: char| c.is_ascii_uppercase())
 }
 

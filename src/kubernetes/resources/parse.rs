@@ -7,20 +7,20 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use super::kind::Kind;
-use super::manifest::{Json, Manifest};
+use super::manifest::{CanonicalJson, Manifest};
 use super::objects::{Name, Objects};
 
 /// A parsed Kubernetes object with a spec of type `S`.
 #[derive(Clone, Debug)]
-pub(crate) struct Object<'o, S> {
+pub(crate) struct ParsedObject<'o, S> {
     pub(crate) name: &'o Name,
     pub(crate) metadata: Metadata,
     pub(crate) spec: S,
     /// The current `status`.
-    pub(crate) status: &'o Json,
+    pub(crate) status: &'o CanonicalJson,
 }
 
-impl<'o, S> Object<'o, S> {
+impl<'o, S> ParsedObject<'o, S> {
     /// Creates a synthetic object, which does not exist in the API server.
     pub(crate) fn new(name: &'o Name, spec: S) -> Self {
         Self {
@@ -44,11 +44,11 @@ pub(crate) struct Metadata {
     pub(crate) uid: String,
 }
 
-static NO_STATUS: Json = Json::NULL;
+static NO_STATUS: CanonicalJson = CanonicalJson::NULL;
 
 /// The `metadata` and `spec` of an object.
 #[derive(Deserialize)]
-struct ObjectParts<S> {
+struct MetadataAndSpec<S> {
     metadata: Metadata,
     spec: S,
 }
@@ -56,7 +56,7 @@ struct ObjectParts<S> {
 impl Manifest {
     /// Returns the object's metadata, if it can be parsed.
     pub(crate) fn metadata(&self) -> Option<Metadata> {
-        Some(parts::<Option<IgnoredAny>>(self).ok()?.metadata)
+        Some(parse_metadata_and_spec::<Option<IgnoredAny>>(self).ok()?.metadata)
     }
 }
 
@@ -71,8 +71,8 @@ impl Objects {
         &self,
         kind: Kind,
         notes: &mut Vec<String>,
-    ) -> impl Iterator<Item = Object<'_, S>> {
-        parse_objects(self, kind, notes, parts)
+    ) -> impl Iterator<Item = ParsedObject<'_, S>> {
+        parse_objects(self, kind, notes, parse_metadata_and_spec)
     }
 
     /// Parses all objects of `kind`. Invalid ones are skipped, and reported in `notes`.
@@ -80,7 +80,7 @@ impl Objects {
         &self,
         kind: Kind,
         notes: &mut Vec<String>,
-    ) -> Vec<Object<'_, S>> {
+    ) -> Vec<ParsedObject<'_, S>> {
         self.parse_each(kind, notes).collect()
     }
 
@@ -89,10 +89,10 @@ impl Objects {
         &self,
         kind: Kind,
         notes: &mut Vec<String>,
-    ) -> Vec<Object<'_, S>> {
+    ) -> Vec<ParsedObject<'_, S>> {
         let flat = |object: &Manifest| {
-            Ok(ObjectParts {
-                metadata: parts::<Option<IgnoredAny>>(object)?.metadata,
+            Ok(MetadataAndSpec {
+                metadata: parse_metadata_and_spec::<Option<IgnoredAny>>(object)?.metadata,
                 spec: object.parse()?,
             })
         };
@@ -105,8 +105,8 @@ pub(crate) fn array_items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<ObjectParts<S>, String> {
-    let mut parts: ObjectParts<S> = object.parse()?;
+fn parse_metadata_and_spec<S: DeserializeOwned>(object: &Manifest) -> Result<MetadataAndSpec<S>, String> {
+    let mut parts: MetadataAndSpec<S> = object.parse()?;
     parts.metadata.resource_version = object.version().unwrap_or_default().to_owned();
     Ok(parts)
 }
@@ -130,12 +130,12 @@ fn parse_objects<'o, S>(
     objects: &'o Objects,
     kind: Kind,
     notes: &mut Vec<String>,
-    parts: impl Fn(&Manifest) -> Result<ObjectParts<S>, String>,
-) -> impl Iterator<Item = Object<'o, S>> {
+    parts: impl Fn(&Manifest) -> Result<MetadataAndSpec<S>, String>,
+) -> impl Iterator<Item = ParsedObject<'o, S>> {
     objects.iter(kind).filter_map(move |(name, object)| {
         let note = |error| notes.push(format!("{}{error}", parse_error_prefix(kind, name)));
-        let ObjectParts { metadata, spec } = parts(object).map_err(note).ok()?;
-        Some(Object {
+        let MetadataAndSpec { metadata, spec } = parts(object).map_err(note).ok()?;
+        Some(ParsedObject {
             name,
             metadata,
             spec,
@@ -176,7 +176,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
 /// A reference to another object, such as a certificate Secret, a CA `ConfigMap` or a backend Service.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Reference {
+pub(crate) struct ObjectReference {
     #[serde(default)]
     pub(crate) group: String,
     pub(crate) kind: Option<String>,
@@ -184,7 +184,7 @@ pub(crate) struct Reference {
     pub(crate) name: String,
 }
 
-impl Reference {
+impl ObjectReference {
     /// Refers to the object `name` of the default kind, in the referrer's namespace.
     pub(crate) fn named(name: &str) -> Self {
         Self {
@@ -194,7 +194,7 @@ impl Reference {
     }
 
     /// Returns the name of the referenced object, for a referrer in `namespace`.
-    pub(crate) fn target(&self, namespace: &str) -> Name {
+    pub(crate) fn target_name(&self, namespace: &str) -> Name {
         Name::new(self.namespace.as_deref().unwrap_or(namespace), &*self.name)
     }
 }

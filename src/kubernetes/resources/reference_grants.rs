@@ -7,9 +7,9 @@ use super::objects::{Name, Objects};
 use super::spec::gateway::ReferenceGrantSpec;
 
 /// All `ReferenceGrant`s, by their namespace.
-pub(crate) struct Grants(BTreeMap<String, Vec<ReferenceGrantSpec>>);
+pub(crate) struct ReferenceGrants(BTreeMap<String, Vec<ReferenceGrantSpec>>);
 
-impl Grants {
+impl ReferenceGrants {
     pub(crate) fn read(objects: &Objects, notes: &mut Vec<String>) -> Self {
         let mut grants = BTreeMap::<_, Vec<_>>::new();
         for grant in objects.parse_all(Kind::ReferenceGrant, notes) {

@@ -11,21 +11,21 @@ pub(crate) struct Filters {
     /// The settings for all requests, whether or not they are forwarded.
     pub(crate) common_settings: Vec<(&'static str, Item)>,
     /// The settings for forwarded requests only.
-    pub(crate) forward_settings: Vec<(&'static str, Item)>,
+    pub(crate) forwarding_settings: Vec<(&'static str, Item)>,
     /// The redirect that is returned instead of forwarding.
     pub(crate) redirect: Option<RedirectAction>,
 }
 
 impl Filters {
     /// Returns the `rewrite` section, adding it if there is none. The caller must not leave it empty.
-    pub(crate) fn rewrite(&mut self, origin: &Origin) -> &mut Item {
-        let mut settings = self.forward_settings.iter();
+    pub(crate) fn rewrite_section_mut(&mut self, origin: &Origin) -> &mut Item {
+        let mut settings = self.forwarding_settings.iter();
         let index = settings.position(|(key, _)| *key == "rewrite");
         let index = index.unwrap_or_else(|| {
-            self.forward_settings.push(("rewrite", Item::section(origin)));
-            self.forward_settings.len() - 1
+            self.forwarding_settings.push(("rewrite", Item::section(origin)));
+            self.forwarding_settings.len() - 1
         });
-        &mut self.forward_settings[index].1
+        &mut self.forwarding_settings[index].1
     }
 }
 

@@ -7,7 +7,7 @@ use weir_config::document::Item;
 use weir_config::request::path::{EscapedSlashes, normalize};
 
 use crate::document::{put_unless_empty, section_of};
-use crate::resources::spec::route::{GrpcMatch, HttpMatch, NamedValue};
+use crate::resources::spec::route::{GrpcMatch, HeaderOrQueryParam, HttpMatch};
 use crate::resources::{Problem, is_alphanumeric_or, unsupported};
 
 /// A set of conditions that a request must all meet.
@@ -122,7 +122,7 @@ impl Match {
     }
 
     /// Returns the regular expressions in the path, header and query conditions.
-    pub(crate) fn patterns(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn regex_patterns(&self) -> impl Iterator<Item = &str> {
         let conditions = self.headers.values().chain(self.query.values());
         let values = conditions.filter_map(|one| match one {
             ValueMatch::Regex(pattern) => Some(&**pattern),
@@ -143,7 +143,7 @@ impl Match {
     }
 
     /// Whether the match has a condition on the method, a header or a query parameter.
-    pub(crate) fn has_conditions(&self) -> bool {
+    pub(crate) fn has_non_path_conditions(&self) -> bool {
         self.method.is_some() || !self.headers.is_empty() || !self.query.is_empty()
     }
 
@@ -187,7 +187,7 @@ impl ValueMatch {
 
 /// Converts header or query matches to conditions by name. If a name repeats, the first match is used.
 fn value_matches(
-    values: &[NamedValue],
+    values: &[HeaderOrQueryParam],
     name: impl Fn(&str) -> String,
 ) -> Result<BTreeMap<String, ValueMatch>, Problem> {
     let mut conditions = BTreeMap::new();

@@ -6,7 +6,9 @@ use weir_config::Origin;
 
 use super::rule::Rule;
 use crate::resources::spec::route::ParentRef;
-use crate::resources::{Hostname, Json, Kind, Metadata, Name, ObjectKey, Problem, origin, unsupported};
+use crate::resources::{
+    CanonicalJson, Hostname, Kind, Metadata, Name, ObjectKey, Problem, origin, unsupported,
+};
 use crate::validation::dry_run;
 
 /// The common form of an `HTTPRoute`, a `GRPCRoute` or a part of an Ingress.
@@ -15,7 +17,7 @@ pub(crate) struct Route<'o> {
     pub(crate) kind: Kind,
     pub(crate) name: &'o Name,
     pub(crate) metadata: Metadata,
-    pub(crate) status: &'o Json,
+    pub(crate) status: &'o CanonicalJson,
     pub(crate) parents: Vec<ParentRef>,
     pub(crate) hostnames: Vec<Hostname>,
     /// The rank of the route on each hostname; 0 by default. A route with a higher rank takes precedence, regardless of its
@@ -25,7 +27,7 @@ pub(crate) struct Route<'o> {
     /// The problem of the first reference that could not be resolved.
     pub(crate) unresolved_ref: Option<Problem>,
     /// The Services that the route refers to.
-    pub(crate) services: BTreeSet<Name>,
+    pub(crate) referenced_services: BTreeSet<Name>,
     /// Warnings about annotations that do not work as written.
     pub(crate) warnings: Vec<String>,
 }
@@ -94,7 +96,7 @@ fn rule_problems(routes: &[Route<'_>], indexes: &[(usize, usize)]) -> BTreeMap<(
             owners.resize(items.len(), (*route_index, *index));
         }
     }
-    let problems = owners.into_iter().zip(dry_run::problems(&items));
+    let problems = owners.into_iter().zip(dry_run::find_route_errors(&items));
     let problems = problems.filter_map(|(owner, problem)| Some((owner, unsupported(problem?))));
     // Keeps the first problem of each rule, which is that of its matches.
     problems.rev().collect()

@@ -18,12 +18,12 @@ pub(crate) struct Rule {
     /// The identifier of the rule within its route: its name, or else its index.
     pub(crate) label: String,
     /// The label under which `by: route` counts this rule's requests, if it is a variant of another rule.
-    pub(crate) counter_label: Option<String>,
+    pub(crate) rate_limit_counter_label: Option<String>,
     /// The request matches; empty if the rule is omitted from the route table.
     pub(crate) matches: Vec<Match>,
     pub(crate) action: Action,
     /// The index of the rule's set of Kong plugins in [`crate::kong::KongConfig`].
-    pub(crate) plugin_set: usize,
+    pub(crate) plugin_set_index: usize,
     /// The reason why the rule is invalid. Its requests then get an error response, or go to other rules if it is omitted.
     pub(crate) problem: Option<Problem>,
 }
@@ -36,7 +36,7 @@ pub(crate) struct Action {
     /// The upstreams that requests are mirrored to, each with the fraction of requests that it gets.
     pub(crate) mirrors: Vec<(Upstream, String)>,
     /// The names of the `KongPlugin`s in the rule's `ExtensionRef` filters.
-    pub(crate) plugins: Vec<String>,
+    pub(crate) kong_plugin_names: Vec<String>,
     /// The authentication service, and the `external_auth` section without `upstream`.
     pub(crate) external_auth: Option<Box<(Upstream, Item)>>,
     /// The response status if there is no usable backend.
@@ -57,10 +57,10 @@ impl Rule {
     pub(crate) fn new(label: String, matches: Vec<Match>, action: Action) -> Self {
         Self {
             label,
-            counter_label: None,
+            rate_limit_counter_label: None,
             matches,
             action,
-            plugin_set: 0,
+            plugin_set_index: 0,
             problem: None,
         }
     }
@@ -70,7 +70,7 @@ impl Rule {
         !self.matches.is_empty() && self.matches.iter().all(|one| one.is_plain_http)
     }
     /// Omits the rule because the route table is full.
-    pub(crate) fn omit(&mut self) {
+    pub(crate) fn omit_over_capacity(&mut self) {
         self.matches.clear();
         let message = "the maximum number of routes, matches or backends has been reached";
         self.problem = Some(unsupported(message));
@@ -106,7 +106,7 @@ impl Action {
     pub(crate) fn upstreams(&self) -> impl Iterator<Item = &Upstream> {
         let backends = self.backends.iter().filter_map(|one| one.upstream.as_ref());
         let mirrors = self.mirrors.iter().map(|(upstream, _)| upstream);
-        backends.chain(mirrors).filter(|_| self.forwards())
+        backends.chain(mirrors).filter(|_| self.forwards_requests())
     }
 
     /// Returns the upstreams of the backends and mirrors for modification.
@@ -133,7 +133,7 @@ impl Action {
 
     /// Returns the regular expression of the path rewrite or redirect, if there is one.
     pub(crate) fn path_pattern(&self) -> Option<&str> {
-        let mut settings = self.filters.forward_settings.iter();
+        let mut settings = self.filters.forwarding_settings.iter();
         let rewrite = settings.find(|(key, _)| *key == "rewrite");
         let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
         text_at(redirect.or(rewrite.map(|(_, item)| item))?, "regex")
@@ -141,16 +141,16 @@ impl Action {
 
     /// Whether the action responds to all requests with a 5xx status.
     pub(crate) fn is_server_error(&self) -> bool {
-        self.filters.redirect.is_none() && !self.forwards() && self.error_status >= 500
+        self.filters.redirect.is_none() && !self.forwards_requests() && self.error_status >= 500
     }
 
-    fn forwards(&self) -> bool {
+    fn forwards_requests(&self) -> bool {
         let takes = |backend: &Backend| backend.upstream.is_some() && backend.weight > 0;
         self.filters.redirect.is_none() && self.backends.iter().any(takes)
     }
 
     /// Adds the settings to `route` that apply whether or not a request is forwarded.
-    pub(crate) fn add_common_settings(&self, route: &mut Item) {
+    pub(crate) fn add_all_request_settings(&self, route: &mut Item) {
         for (key, item) in &self.filters.common_settings {
             route.put(*key, item.clone());
         }
@@ -159,7 +159,7 @@ impl Action {
     /// Adds the action's settings to `route`. `port` is the client-facing port of the listener.
     pub(crate) fn add_to_route(&self, route: &mut Item, port: Option<u16>) {
         let origin = route.origin().clone();
-        self.add_common_settings(route);
+        self.add_all_request_settings(route);
         if let Some(redirect) = &self.filters.redirect {
             let mut item = redirect.item.clone();
             if let Some(port) = port.filter(|_| redirect.uses_listener_port) {
@@ -168,12 +168,12 @@ impl Action {
             route.put("redirect", item);
             return;
         }
-        if !self.forwards() {
+        if !self.forwards_requests() {
             route.put("respond", section_of(&origin, &[("status", &self.error_status)]));
             return;
         }
         self.add_external_auth(route, Upstream::name);
-        for (key, item) in &self.filters.forward_settings {
+        for (key, item) in &self.filters.forwarding_settings {
             route.put(*key, item.clone());
         }
         if let [only] = &self.backends[..]
@@ -199,7 +199,7 @@ impl Action {
         let mut route = Item::section(origin);
         let matches = matches.iter().map(|one| one.to_item(origin, 0));
         route.put("matches", Item::list(origin, matches));
-        self.add_common_settings(&mut route);
+        self.add_all_request_settings(&mut route);
         match &self.filters.redirect {
             Some(redirect) => {
                 let mut item = redirect.item.clone();
@@ -211,7 +211,7 @@ impl Action {
             None => {
                 route.set("upstream", dry_run::STUB_UPSTREAM);
                 self.add_external_auth(&mut route, |_| dry_run::STUB_UPSTREAM.to_owned());
-                let texts = self.filters.forward_settings.iter();
+                let texts = self.filters.forwarding_settings.iter();
                 for (key, item) in texts.filter(|(key, _)| !key.ends_with("_timeout")) {
                     route.put(*key, item.clone());
                 }

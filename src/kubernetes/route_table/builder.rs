@@ -24,7 +24,7 @@ struct RuleVariant {
     port: Option<u16>,
     limit_policies: BTreeSet<PolicyTargetId>,
     /// The index of the Gateway whose client certificate the backends get.
-    client_cert_gateway: Option<usize>,
+    client_cert_gateway_index: Option<usize>,
     /// Whether the backends are called over TLS because the listener uses TLS.
     uses_listener_tls: bool,
 }
@@ -48,13 +48,13 @@ pub(crate) fn build<'r>(
         })
     };
     let mut table = RouteTable::default();
-    let mut sockets = sockets(gateways, entrances, &mut table.unserved_gateways);
+    let mut sockets = ports_to_listen_on(gateways, entrances, &mut table.unserved_gateways);
     let claims_of = |socket: &GatewayPort| HostClaims::new(socket, gateways, routes, attachments);
     let mut claims: Vec<HostClaims> = sockets.iter().map(claims_of).collect();
     let mut wanted = Vec::new();
     for (position, route) in routes.iter().enumerate() {
         for (index, rule) in route.rules.iter().enumerate() {
-            let variants = variants(position, rule, &sockets, &mut claims, &of_host);
+            let variants = split_into_variants(position, rule, &sockets, &mut claims, &of_host);
             let numbered = variants.into_iter().enumerate();
             let new: Vec<_> = numbered
                 .map(|(number, (variant, listeners))| ProxyRoute {
@@ -86,8 +86,8 @@ pub(crate) fn build<'r>(
         }
     }
     table.routes.retain_mut(|route| {
-        route.listeners.retain(|name| !dropped.contains(name));
-        !route.listeners.is_empty()
+        route.listener_names.retain(|name| !dropped.contains(name));
+        !route.listener_names.is_empty()
     });
     table
         .routes
@@ -98,7 +98,7 @@ pub(crate) fn build<'r>(
 }
 
 /// Returns the ports to listen on, and adds the Gateways that exceed the maximum to `unserved`.
-fn sockets(
+fn ports_to_listen_on(
     gateways: &[Gateway<'_>],
     entrances: &[ServiceState],
     unserved: &mut BTreeSet<usize>,
@@ -109,7 +109,7 @@ fn sockets(
             let listeners = gateway.listeners.iter().enumerate();
             let listeners = listeners.filter(|(_, one)| one.port == *port && one.is_programmed());
             let listeners: Vec<_> = listeners.map(|(index, _)| index).collect();
-            let is_served = gateway.problem.is_none() && !listeners.is_empty();
+            let is_served = gateway.rejection.is_none() && !listeners.is_empty();
             // The two ports of the Ingresses come last, and capacity is reserved for them.
             if is_served && sockets.len() >= LISTENERS_MAX - 2 && gateway.object.name.name != INGRESS_GATEWAY
             {
@@ -120,11 +120,11 @@ fn sockets(
                     gateway_index: position,
                     port: *port,
                     pod_port: *pod_port,
-                    has_client_certificate: matches!(gateway.client_certificate, Some(Ok(_))),
+                    presents_backend_client_cert: matches!(gateway.backend_client_certificate, Some(Ok(_))),
                     has_tls: listeners
                         .iter()
                         .any(|index| !gateway.listeners[*index].certificates.is_empty()),
-                    listeners,
+                    listener_indexes: listeners,
                 });
             }
         }
@@ -143,7 +143,7 @@ fn listener_name(gateway: &Name, port: u16) -> String {
 }
 
 /// Splits a rule into its variants, each with the names of its listeners.
-fn variants(
+fn split_into_variants(
     route: usize,
     rule: &Rule,
     sockets: &[GatewayPort],
@@ -156,7 +156,7 @@ fn variants(
     let may_follow_tls = rule.action.upstreams().any(|one| one.listener_tls.is_some());
     let mut variants = BTreeMap::<RuleVariant, Vec<String>>::new();
     for (socket, claims) in sockets.iter().zip(claims) {
-        for ((priority, _, matches), hosts) in claims.claim(route, rule) {
+        for ((priority, _, matches), hosts) in claims.claim_matches(route, rule) {
             let mut by_limits = BTreeMap::<_, Vec<_>>::new();
             for host in hosts {
                 by_limits.entry(limits(socket, &host)).or_default().push(host);
@@ -168,7 +168,7 @@ fn variants(
                     match_indexes: matches.clone(),
                     port: needs_port.then_some(socket.port),
                     limit_policies: limits,
-                    client_cert_gateway: (needs_client && socket.has_client_certificate)
+                    client_cert_gateway_index: (needs_client && socket.presents_backend_client_cert)
                         .then_some(socket.gateway_index),
                     uses_listener_tls: may_follow_tls && socket.has_tls,
                 };
@@ -187,8 +187,8 @@ fn proxy_route<'r>(
     gateways: &[Gateway<'_>],
 ) -> ProxyRoute<'r> {
     let mut action = std::borrow::Cow::Borrowed(&rule.action);
-    if let Some(gateway) = variant.client_cert_gateway.map(|index| &gateways[index])
-        && let Some(Ok(certificate)) = &gateway.client_certificate
+    if let Some(gateway) = variant.client_cert_gateway_index.map(|index| &gateways[index])
+        && let Some(Ok(certificate)) = &gateway.backend_client_certificate
     {
         for upstream in action.to_mut().upstreams_mut() {
             upstream.set_client_cert(certificate, gateway.object.name);
@@ -209,7 +209,7 @@ fn proxy_route<'r>(
     let Name { namespace, name } = route.name;
     // Kubernetes names have no underscores, so the result is unambiguous.
     let named = |label: &str| format!("{kind}_{namespace}_{name}_{label}");
-    let key = named(rule.counter_label.as_ref().unwrap_or(&rule.label));
+    let key = named(rule.rate_limit_counter_label.as_ref().unwrap_or(&rule.label));
     let mut name = named(&rule.label);
     if number > 0 {
         name.push_str(&format!("_{number}"));
@@ -217,16 +217,16 @@ fn proxy_route<'r>(
     let indexes = variant.match_indexes.iter();
     let matches = indexes.filter_map(|at| rule.matches.get(*at));
     ProxyRoute {
-        counter_key: (key != name).then_some(key),
+        rate_limit_counter_key: (key != name).then_some(key),
         name,
         origin: route.origin(),
         hosts: variant.hosts,
-        listeners,
+        listener_names: listeners,
         matches: matches.cloned().collect(),
         priority: variant.priority,
         redirect_port: variant.port,
         limit_policies: variant.limit_policies,
-        plugin_set: rule.plugin_set,
+        plugin_set_index: rule.plugin_set_index,
         source_rule: None,
         action,
     }

@@ -11,47 +11,47 @@ use crate::route_model::Match;
 
 /// The remaining capacity of the route table.
 #[derive(Debug)]
-pub(super) struct Capacity {
+pub(super) struct RouteTableCapacity {
     /// The remaining routes, host matches, listener matches, patterns, large patterns and upstreams.
-    remaining: [usize; 6],
-    upstreams: BTreeSet<String>,
+    remaining_by_resource: [usize; 6],
+    counted_upstream_names: BTreeSet<String>,
     /// The compiled patterns, retained so that the configuration need not compile them again.
-    patterns: BTreeMap<String, Pattern>,
+    compiled_patterns: BTreeMap<String, Pattern>,
 }
 
-impl Default for Capacity {
+impl Default for RouteTableCapacity {
     /// Returns the full capacity, less one route and one match for the placeholder route.
     fn default() -> Self {
         Self {
-            remaining: [
-                maxima::ROUTES - 1,
-                maxima::HOST_MATCHES - 1,
-                maxima::LISTENER_MATCHES - 1,
-                maxima::PATTERNS,
-                maxima::LARGE_PATTERNS,
-                maxima::UPSTREAMS,
+            remaining_by_resource: [
+                maxima::ROUTES_MAX - 1,
+                maxima::HOST_MATCHES_MAX - 1,
+                maxima::LISTENER_MATCHES_MAX - 1,
+                maxima::REGEXES_MAX,
+                maxima::LARGE_REGEXES_MAX,
+                maxima::UPSTREAMS_MAX,
             ],
-            upstreams: BTreeSet::new(),
-            patterns: BTreeMap::new(),
+            counted_upstream_names: BTreeSet::new(),
+            compiled_patterns: BTreeMap::new(),
         }
     }
 }
 
-impl Capacity {
+impl RouteTableCapacity {
     /// Reserves the capacity that `routes` need. Returns false and reserves nothing if too little remains.
     pub(super) fn try_reserve(&mut self, routes: &[ProxyRoute<'_>]) -> bool {
         let pairs = |route: &ProxyRoute<'_>| route.hosts.len() * route.matches.len();
         let upstreams = routes.iter().flat_map(|route| route.action.all_upstreams());
         let upstreams: BTreeSet<_> = upstreams
             .map(Upstream::name)
-            .filter(|name| !self.upstreams.contains(name))
+            .filter(|name| !self.counted_upstream_names.contains(name))
             .collect();
         let texts = routes.iter().flat_map(|route| {
-            let of_matches = route.matches.iter().flat_map(Match::patterns);
+            let of_matches = route.matches.iter().flat_map(Match::regex_patterns);
             of_matches.chain(route.action.path_pattern())
         });
         let patterns: BTreeMap<_, _> = texts
-            .filter(|text| !self.patterns.contains_key(*text))
+            .filter(|text| !self.compiled_patterns.contains_key(*text))
             .filter_map(|text| Some((text.to_owned(), Pattern::try_new(text).ok()?)))
             .collect();
         let needed = [
@@ -59,21 +59,21 @@ impl Capacity {
             routes.iter().map(pairs).sum(),
             routes
                 .iter()
-                .map(|route| pairs(route) * route.listeners.len())
+                .map(|route| pairs(route) * route.listener_names.len())
                 .sum(),
             patterns.len(),
             patterns.values().filter(|pattern| pattern.is_large()).count(),
             upstreams.len(),
         ];
-        let mut amounts = needed.iter().zip(&self.remaining);
+        let mut amounts = needed.iter().zip(&self.remaining_by_resource);
         if amounts.any(|(needed, left)| needed > left) {
             return false;
         }
-        for (left, needed) in self.remaining.iter_mut().zip(needed) {
+        for (left, needed) in self.remaining_by_resource.iter_mut().zip(needed) {
             *left -= needed;
         }
-        self.upstreams.extend(upstreams);
-        self.patterns.extend(patterns);
+        self.counted_upstream_names.extend(upstreams);
+        self.compiled_patterns.extend(patterns);
         true
     }
 }

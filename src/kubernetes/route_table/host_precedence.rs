@@ -21,7 +21,7 @@ pub(super) struct HostClaims {
     /// The hosts of each route, by route index, each with the priority of its matches.
     hosts_by_route: BTreeMap<usize, BTreeMap<Hostname, u16>>,
     /// Hosts whose unmatched requests must not reach a less specific listener, each with the priority of its 404 route.
-    isolated_hosts: BTreeMap<Hostname, u16>,
+    not_found_priority_by_host: BTreeMap<Hostname, u16>,
     /// The combinations of priority, host and match that already have a rule.
     claimed_matches: HashSet<(u16, Hostname, Match)>,
 }
@@ -38,7 +38,10 @@ impl HostClaims {
         let mut levels = BTreeMap::<usize, BTreeMap<Hostname, HostPrecedence>>::new();
         for (position, (route, attachments)) in routes.iter().zip(attachments).enumerate() {
             let attached = attached_listeners(attachments, socket.gateway_index);
-            for listener in attached.iter().filter(|index| socket.listeners.contains(index)) {
+            for listener in attached
+                .iter()
+                .filter(|index| socket.listener_indexes.contains(index))
+            {
                 let hostname = &listeners[*listener].hostname;
                 for written in &route.hostnames {
                     let Some(host) = written.intersection(hostname) else {
@@ -70,7 +73,7 @@ impl HostClaims {
         let closed =
             closed.map(|hostname| ((*hostname).clone(), (hostname.precedence(), (0, 0), (false, 0))));
         let closed: BTreeMap<_, HostPrecedence> = closed.collect();
-        let priorities = priorities(&levels, &closed);
+        let priorities = priorities_by_precedence(&levels, &closed);
         let priority = |(host, level)| (host, priorities.get(&level).copied().unwrap_or_default());
         let ranked = |hosts: BTreeMap<Hostname, HostPrecedence>| hosts.into_iter().map(priority).collect();
         Self {
@@ -78,13 +81,13 @@ impl HostClaims {
                 .into_iter()
                 .map(|(route, hosts)| (route, ranked(hosts)))
                 .collect(),
-            isolated_hosts: ranked(closed),
+            not_found_priority_by_host: ranked(closed),
             claimed_matches: HashSet::new(),
         }
     }
 
     /// Claims the matches of `rule` that no earlier rule has, and returns the hosts grouped by priority and match indexes.
-    pub(super) fn claim(
+    pub(super) fn claim_matches(
         &mut self,
         route: usize,
         rule: &Rule,
@@ -111,7 +114,7 @@ impl HostClaims {
     pub(super) fn not_found_routes(&self, socket: &GatewayPort) -> Vec<ProxyRoute<'static>> {
         let everything = Match::default();
         let mut hosts = BTreeMap::<u16, Vec<_>>::new();
-        for (host, priority) in &self.isolated_hosts {
+        for (host, priority) in &self.not_found_priority_by_host {
             if !self
                 .claimed_matches
                 .contains(&(*priority, host.clone(), everything.clone()))
@@ -121,15 +124,15 @@ impl HostClaims {
         }
         let route = |(priority, hosts)| ProxyRoute {
             name: format!("none_{}_{priority}", socket.name),
-            counter_key: None,
+            rate_limit_counter_key: None,
             origin: Origin::Nowhere,
             hosts,
-            listeners: vec![socket.name.clone()],
+            listener_names: vec![socket.name.clone()],
             matches: vec![everything.clone()],
             priority,
             redirect_port: None,
             limit_policies: BTreeSet::new(),
-            plugin_set: 0,
+            plugin_set_index: 0,
             source_rule: None,
             action: std::borrow::Cow::Owned(Action::error(404)),
         };
@@ -140,7 +143,7 @@ impl HostClaims {
 /// Maps each host precedence to a match priority. The map is empty if the proxy's own host order suffices. Priorities are
 /// needed if the routes of one host have different ranks, or if a listener narrows different route hostnames to the same host,
 /// because the longer hostname still takes precedence.
-fn priorities(
+fn priorities_by_precedence(
     levels: &BTreeMap<usize, BTreeMap<Hostname, HostPrecedence>>,
     closed: &BTreeMap<Hostname, HostPrecedence>,
 ) -> BTreeMap<HostPrecedence, u16> {

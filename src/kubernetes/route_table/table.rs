@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_config::document::Item;
 use weir_config::{CounterNames, Origin, maxima};
 
-use super::capacity::Capacity;
+use super::capacity::RouteTableCapacity;
 use crate::backend::{Upstream, service_key};
 use crate::document::{put_unless_empty, section_of};
 use crate::gateway_api::{Gateway, Listener};
@@ -24,7 +24,7 @@ pub(crate) struct RouteTable<'r> {
     pub(crate) omitted_rules: BTreeSet<(usize, usize)>,
     /// The indexes of the Gateways with a port that exceeds the capacity.
     pub(crate) unserved_gateways: BTreeSet<usize>,
-    pub(super) capacity: Capacity,
+    pub(super) capacity: RouteTableCapacity,
 }
 
 /// A port of a Gateway that Weir serves.
@@ -35,9 +35,9 @@ pub(super) struct GatewayPort {
     pub(super) port: u16,
     pub(super) pod_port: u16,
     /// The indexes of the Gateway's listeners on this port.
-    pub(super) listeners: Vec<usize>,
+    pub(super) listener_indexes: Vec<usize>,
     /// Whether the Gateway presents a certificate to TLS backends.
-    pub(super) has_client_certificate: bool,
+    pub(super) presents_backend_client_cert: bool,
     pub(super) has_tls: bool,
 }
 
@@ -46,12 +46,12 @@ pub(super) struct GatewayPort {
 pub(crate) struct ProxyRoute<'r> {
     pub(crate) name: String,
     /// The key under which `by: route` counts requests, if it differs from `name`.
-    pub(super) counter_key: Option<String>,
+    pub(super) rate_limit_counter_key: Option<String>,
     pub(crate) origin: Origin,
     /// The hosts to match. [`Hostname::Any`] is never combined with others.
     pub(crate) hosts: Vec<Hostname>,
     /// The names of the listeners.
-    pub(crate) listeners: Vec<String>,
+    pub(crate) listener_names: Vec<String>,
     pub(crate) matches: Vec<Match>,
     pub(crate) priority: u16,
     /// The client-facing port, if a redirect includes it.
@@ -59,7 +59,7 @@ pub(crate) struct ProxyRoute<'r> {
     /// The `LimitPolicy` targets on the route's Gateway or listener.
     pub(crate) limit_policies: BTreeSet<PolicyTargetId>,
     /// The index of the route's set of Kong plugins.
-    pub(crate) plugin_set: usize,
+    pub(crate) plugin_set_index: usize,
     /// The route index and rule index; `None` for the 404 route of a host.
     pub(crate) source_rule: Option<(usize, usize)>,
     pub(crate) action: std::borrow::Cow<'r, Action>,
@@ -68,7 +68,7 @@ pub(crate) struct ProxyRoute<'r> {
 impl RouteTable<'_> {
     /// Makes a host's unprotected Ingress paths return 503 if a path of a `restricted` Ingress on that host was omitted. They
     /// would otherwise receive that path's requests. Returns the reasons, by route index and rule index.
-    pub(crate) fn close_exposed_paths(
+    pub(crate) fn fail_exposed_paths_closed(
         &mut self,
         routes: &[Route<'_>],
         restricted: &BTreeSet<&Name>,
@@ -103,7 +103,7 @@ impl RouteTable<'_> {
     }
 
     /// Returns the names of each Ingress's proxy routes, except redirects.
-    pub(crate) fn names_by_ingress<'o>(&self, routes: &[Route<'o>]) -> BTreeMap<&'o Name, Vec<&str>> {
+    pub(crate) fn route_names_by_ingress<'o>(&self, routes: &[Route<'o>]) -> BTreeMap<&'o Name, Vec<&str>> {
         let mut names = BTreeMap::<_, Vec<_>>::new();
         let all = self.routes.iter();
         for one in all.filter(|one| one.action.filters.redirect.is_none()) {
@@ -117,10 +117,10 @@ impl RouteTable<'_> {
 
     /// Returns the stable names under which rate limits count the routes and upstreams, even if other objects cause them to be
     /// split.
-    pub(crate) fn counter_names(&self) -> CounterNames {
+    pub(crate) fn rate_limit_counter_names(&self) -> CounterNames {
         let mut names = CounterNames::default();
         for route in &self.routes {
-            if let Some(key) = &route.counter_key {
+            if let Some(key) = &route.rate_limit_counter_key {
                 names.add_route(route.name.clone(), key.clone());
             }
             for upstream in route.action.upstreams() {
@@ -134,16 +134,19 @@ impl RouteTable<'_> {
     }
 
     /// Returns the names of the proxy routes for each set of Kong plugins.
-    pub(crate) fn names_by_plugin_set(&self) -> BTreeMap<usize, Vec<&str>> {
+    pub(crate) fn route_names_by_plugin_set(&self) -> BTreeMap<usize, Vec<&str>> {
         let mut names = BTreeMap::<_, Vec<_>>::new();
         for route in self.routes.iter().filter(|route| route.source_rule.is_some()) {
-            names.entry(route.plugin_set).or_default().push(&*route.name);
+            names
+                .entry(route.plugin_set_index)
+                .or_default()
+                .push(&*route.name);
         }
         names
     }
 
     /// Converts the table to a configuration document.
-    pub(crate) fn to_document(
+    pub(crate) fn to_config_document(
         &self,
         gateways: &[Gateway<'_>],
         kong: &KongConfig,
@@ -178,18 +181,18 @@ impl ProxyRoute<'_> {
     /// Converts the route to an element of `routes`.
     pub(crate) fn to_item(&self, kong: &KongConfig) -> Item {
         let mut item = section_of(&self.origin, &[("name", &self.name)]);
-        item.put("listeners", Item::texts(&self.origin, &self.listeners));
+        item.put("listeners", Item::texts(&self.origin, &self.listener_names));
         if self.hosts != [Hostname::Any] {
             item.put("hosts", Item::texts(&self.origin, &self.hosts));
         }
         let to_item = |one: &Match| one.to_item(&self.origin, self.priority);
         let matches = self.matches.iter().map(to_item);
         item.put("matches", Item::list(&self.origin, matches));
-        let kong = kong.route_settings(self.plugin_set);
+        let kong = kong.route_settings(self.plugin_set_index);
         let kong = kong.filter(|_| self.source_rule.is_some());
         let is_answered = kong.is_some_and(|kong| kong.get("respond").or(kong.get("redirect")).is_some());
         if is_answered {
-            self.action.add_common_settings(&mut item);
+            self.action.add_all_request_settings(&mut item);
         } else {
             self.action.add_to_route(&mut item, self.redirect_port);
         }
@@ -204,7 +207,7 @@ impl GatewayPort {
     /// Returns the Gateway listeners on this port.
     pub(super) fn listeners_in<'g>(&self, gateways: &'g [Gateway<'_>]) -> impl Iterator<Item = &'g Listener> {
         let all = &gateways[self.gateway_index].listeners;
-        self.listeners.iter().map(|index| &all[*index])
+        self.listener_indexes.iter().map(|index| &all[*index])
     }
 
     /// Converts the port to an element of `listen`.
@@ -222,7 +225,7 @@ impl GatewayPort {
                 hostname => std::slice::from_ref(hostname),
             };
             listener.certificates.iter().map(move |one| {
-                let mut item = section_of(&Origin::Nowhere, &[("cert", &one.cert), ("key", &one.key)]);
+                let mut item = section_of(&Origin::Nowhere, &[("cert", &one.chain_pem), ("key", &one.key)]);
                 let hosts = if one.hosts.is_empty() {
                     of_listener
                 } else {
@@ -232,7 +235,7 @@ impl GatewayPort {
                 item
             })
         });
-        let certificates: Vec<_> = certificates.take(maxima::CERTIFICATES).collect();
+        let certificates: Vec<_> = certificates.take(maxima::CERTIFICATES_MAX).collect();
         if !certificates.is_empty() {
             let mut tls = Item::section(&origin);
             tls.put("certificates", Item::list(&origin, certificates));

@@ -18,9 +18,9 @@ fn assert_valid_config(objects: &Objects, options: &Options, context: &str) -> T
     answer
 }
 
-struct Generator(StdRng);
+struct RandomObjectGenerator(StdRng);
 
-impl Generator {
+impl RandomObjectGenerator {
     fn one_of<'t>(&mut self, texts: &[&'t str]) -> &'t str {
         texts.choose(&mut self.0).copied().unwrap_or_default()
     }
@@ -34,14 +34,14 @@ impl Generator {
         (0..count).map(|_| make(self)).collect()
     }
 
-    fn host(&mut self) -> Value {
+    fn random_host(&mut self) -> Value {
         let hosts = [
             "a.test", "*.test", "b.a.test", "*.a.test", "1.2.3", "A.TEST", "-", "*", "", "a..b",
         ];
         self.one_of(&hosts).into()
     }
 
-    fn path(&mut self) -> Value {
+    fn random_path(&mut self) -> Value {
         let paths = [
             "/", "/a", "/a/", "/%61", "/a/b", "/a%2Fb", "a", "", "/..", "/a//b", "/é", "/a?b", "/[a-z]+",
             "/(", "/%", "/a;b", "/..;/",
@@ -49,7 +49,7 @@ impl Generator {
         self.one_of(&paths).into()
     }
 
-    fn word(&mut self) -> Value {
+    fn random_word(&mut self) -> Value {
         let words = [
             "a",
             "X-A",
@@ -67,12 +67,12 @@ impl Generator {
         self.one_of(&words).into()
     }
 
-    fn named_value(&mut self) -> Value {
+    fn random_header_or_query(&mut self) -> Value {
         let r#type = self.one_of(&["Exact", "Exact", "RegularExpression", "Newer"]);
-        json!({"type": r#type, "name": self.word(), "value": self.word()})
+        json!({"type": r#type, "name": self.random_word(), "value": self.random_word()})
     }
 
-    fn backend(&mut self) -> Value {
+    fn random_backend_ref(&mut self) -> Value {
         let mut backend = json!({
             "name": self.one_of(&["one", "two", "three", "missing"]),
             "port": 8080,
@@ -82,51 +82,50 @@ impl Generator {
             backend["namespace"] = self.one_of(&["app", "infra"]).into();
         }
         if self.chance(0.2) {
-            backend["filters"] = self.list_of(2, Self::filter);
+            backend["filters"] = self.list_of(2, Self::random_route_filter);
         }
         backend
     }
 
-    fn filter(&mut self) -> Value {
+    fn random_route_filter(&mut self) -> Value {
         let modifier = json!({
-            "set": self.list_of(2, Self::named_value), "add": self.list_of(2, Self::named_value), "remove": self.list_of(2, Self::word),
+            "set": self.list_of(2, Self::random_header_or_query), "add": self.list_of(2, Self::random_header_or_query), "remove": self.list_of(2, Self::random_word),
         });
         let path = json!({
             "type": self.one_of(&["ReplaceFullPath", "ReplacePrefixMatch", "ReplacePrefixMatch", "Newer"]),
-            "replaceFullPath": self.path(), "replacePrefixMatch": self.path(),
+            "replaceFullPath": self.random_path(), "replacePrefixMatch": self.random_path(),
         });
         match self.0.random_range(0..7) {
             0 => json!({"type": "RequestHeaderModifier", "requestHeaderModifier": modifier}),
             1 => json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": modifier}),
-            2 => json!({"type": "URLRewrite", "urlRewrite": {"hostname": self.host(), "path": path}}),
+            2 => json!({"type": "URLRewrite", "urlRewrite": {"hostname": self.random_host(), "path": path}}),
             3 => json!({"type": "RequestRedirect", "requestRedirect": {
-                "hostname": self.host(), "path": path, "statusCode": self.0.random_range(300..310), "scheme": self.one_of(&["http", "https", "ws"])}}),
+                "hostname": self.random_host(), "path": path, "statusCode": self.0.random_range(300..310), "scheme": self.one_of(&["http", "https", "ws"])}}),
             4 => {
-                json!({"type": "RequestMirror", "requestMirror": {"backendRef": self.backend(), "percent": self.0.random_range(0..110)}})
+                json!({"type": "RequestMirror", "requestMirror": {"backendRef": self.random_backend_ref(), "percent": self.0.random_range(0..110)}})
             }
             5 => json!({"type": "CORS", "cors": {
                 "allowOrigins": self.list_of(2, |generator| generator.one_of(&["*", "https://a.test", "https://*.a.test", "a", "http://*"]).into()),
                 "allowMethods": self.list_of(2, |generator| generator.one_of(&["*", "GET", "TRACE", "get"]).into()),
-                "allowHeaders": self.list_of(2, Self::word), "allowCredentials": self.chance(0.5)}}),
+                "allowHeaders": self.list_of(2, Self::random_word), "allowCredentials": self.chance(0.5)}}),
             _ => json!({"type": self.one_of(&["Newer", "CORS"]), "newer": 7}),
         }
     }
 
-    fn rule(&mut self) -> Value {
+    fn random_route_rule(&mut self) -> Value {
         let r#match = |generator: &mut Self| {
             let mut one = json!({
-                "path": {"type": generator.one_of(&["Exact", "PathPrefix", "PathPrefix", "RegularExpression", "Newer"]), "value": generator.path()},
-                "headers": generator.list_of(1, Self::named_value), "queryParams": generator.list_of(1, Self::named_value),
+                "path": {"type": generator.one_of(&["Exact", "PathPrefix", "PathPrefix", "RegularExpression", "Newer"]), "value": generator.random_path()},
+                "headers": generator.list_of(1, Self::random_header_or_query), "queryParams": generator.list_of(1, Self::random_header_or_query),
             });
             if generator.chance(0.3) {
                 one["method"] = generator.one_of(&["GET", "POST", "TRACE", "get"]).into();
             }
             one
         };
-        let mut rule =
-            json!({"matches": self.list_of(3, r#match), "backendRefs": self.list_of(3, Self::backend)});
+        let mut rule = json!({"matches": self.list_of(3, r#match), "backendRefs": self.list_of(3, Self::random_backend_ref)});
         if self.chance(0.4) {
-            rule["filters"] = self.list_of(3, Self::filter);
+            rule["filters"] = self.list_of(3, Self::random_route_filter);
         }
         if self.chance(0.2) {
             rule["timeouts"] =
@@ -143,7 +142,7 @@ impl Generator {
         rule
     }
 
-    fn parent(&mut self) -> Value {
+    fn random_parent_ref(&mut self) -> Value {
         let mut parent =
             json!({"name": self.one_of(&["same", "all", "hosts", "hosts", "missing"]), "namespace": "infra"});
         if self.chance(0.2) {
@@ -156,32 +155,32 @@ impl Generator {
         parent
     }
 
-    fn listener(&mut self, index: usize) -> Value {
+    fn random_listener(&mut self, index: usize) -> Value {
         json!({
             "name": format!("l{index}"),
             "port": self.0.random_range(80..83),
             "protocol": self.one_of(&["HTTP", "HTTP", "HTTP", "HTTPS", "TCP"]),
-            "hostname": self.host(),
+            "hostname": self.random_host(),
             "tls": {"certificateRefs": [{"name": self.one_of(&["cert", "missing"])}]},
             "allowedRoutes": {"namespaces": {"from": self.one_of(&["All", "Same", "Newer"])}},
         })
     }
 
     /// Returns a random JSON value of almost any type.
-    fn value(&mut self) -> Value {
+    fn random_json(&mut self) -> Value {
         match self.0.random_range(0..9) {
             0 => json!(self.0.random_range(0..9)),
             1 => json!(true),
-            2 => json!(["10.0.0.0/8", self.word()]),
+            2 => json!(["10.0.0.0/8", self.random_word()]),
             3 => json!({"X-A": "b"}),
             4 => json!("5/minute"),
-            5 => json!({"headers": ["x-a:b", self.word()]}),
+            5 => json!({"headers": ["x-a:b", self.random_word()]}),
             6 => json!("consumer"),
-            _ => self.word(),
+            _ => self.random_word(),
         }
     }
 
-    fn plugins(&mut self) -> Value {
+    fn random_kong_annotations(&mut self) -> Value {
         let plugins = ["", "", "p0", "p1, p2", "p3", "missing", "all"];
         let mut annotations = json!({"konghq.com/plugins": self.one_of(&plugins)});
         let keys = [
@@ -206,7 +205,7 @@ impl Generator {
         annotations
     }
 
-    fn plugin(&mut self) -> Value {
+    fn random_kong_plugin(&mut self) -> Value {
         let kinds = [
             "rate-limiting",
             "rate-limiting",
@@ -242,7 +241,7 @@ impl Generator {
         ];
         let mut config = json!({});
         for _ in 0..self.0.random_range(0..4) {
-            config[self.one_of(&keys)] = self.value();
+            config[self.one_of(&keys)] = self.random_json();
         }
         // Valid plugins matter too: they can be invalid in combination with a route.
         let valid = [
@@ -258,7 +257,7 @@ impl Generator {
         }
     }
 
-    fn limits(&mut self) -> Value {
+    fn random_limit_policy(&mut self) -> Value {
         let target = |generator: &mut Self| {
             let (group, kind, name) = [
                 ("gateway.networking.k8s.io", "Gateway", "hosts"),
@@ -288,14 +287,14 @@ impl Generator {
                     "deny",
                     "overrides",
                 ];
-                rule[generator.one_of(&keys)] = generator.value();
+                rule[generator.one_of(&keys)] = generator.random_json();
             }
             rule
         };
         json!({"spec": {"targetRefs": self.list_of(3, target), "rules": self.list_of(3, rule)}})
     }
 
-    fn ingress(&mut self) -> Value {
+    fn random_ingress(&mut self) -> Value {
         let keys = [
             "rewrite-target",
             "use-regex",
@@ -334,7 +333,7 @@ impl Generator {
             "https://web.tenant.svc:80/",
             "rewrite ^/a(.*) /b/$1; location /a { deny all; }",
         ];
-        let mut annotations = self.plugins();
+        let mut annotations = self.random_kong_annotations();
         for _ in 0..self.0.random_range(0..4) {
             let key = format!("nginx.ingress.kubernetes.io/{}", self.one_of(&keys));
             annotations[key] = self.one_of(&values).into();
@@ -348,13 +347,13 @@ impl Generator {
             let path = if generator.chance(0.2) {
                 "/~/a/(.*)".into()
             } else {
-                generator.path()
+                generator.random_path()
             };
             let service = json!({"name": generator.one_of(&["one", "missing"]), "port": {"number": 8080}});
             json!({"path": path, "pathType": generator.one_of(&["Exact", "Prefix", "ImplementationSpecific"]), "backend": {"service": service}})
         };
-        let rule = |generator: &mut Self| json!({"host": generator.host(), "http": {"paths": generator.list_of(3, path)}});
-        let tls = |generator: &mut Self| json!({"hosts": generator.list_of(2, Self::host), "secretName": generator.one_of(&["cert", "missing"])});
+        let rule = |generator: &mut Self| json!({"host": generator.random_host(), "http": {"paths": generator.list_of(3, path)}});
+        let tls = |generator: &mut Self| json!({"hosts": generator.list_of(2, Self::random_host), "secretName": generator.one_of(&["cert", "missing"])});
         let class = self.one_of(&["weir", "nginx", "kong"]);
         json!({
             "metadata": {"annotations": annotations},
@@ -362,7 +361,7 @@ impl Generator {
         })
     }
 
-    fn objects(&mut self) -> Objects {
+    fn random_objects(&mut self) -> Objects {
         let mut objects = Objects::default();
         let mut put = |kind: Kind, namespace: &str, name: &str, mut object: Value| {
             // Every object has some.
@@ -388,12 +387,11 @@ impl Generator {
             ("infra", "three"),
             ("app", "one"),
         ] {
-            let service =
-                json!({"metadata": {"annotations": self.plugins()}, "spec": {"ports": [{"port": 8080}]}});
+            let service = json!({"metadata": {"annotations": self.random_kong_annotations()}, "spec": {"ports": [{"port": 8080}]}});
             put(Kind::Service, namespace, name, service);
         }
         let listeners: Value = (0..self.0.random_range(1..6))
-            .map(|index| self.listener(index))
+            .map(|index| self.random_listener(index))
             .collect();
         let gateway = json!({"spec": {
             "gatewayClassName": "weir",
@@ -403,16 +401,16 @@ impl Generator {
         }});
         put(Kind::Gateway, "infra", "hosts", gateway);
         for name in ["s0", "s1"] {
-            let listeners = [self.listener(0), self.listener(1)];
+            let listeners = [self.random_listener(0), self.random_listener(1)];
             let set = json!({"spec": {"parentRef": {"name": "hosts"}, "listeners": listeners}});
             put(Kind::ListenerSet, "infra", name, set);
         }
         for index in 0..self.0.random_range(1..8) {
             let created = self.one_of(&["2025-01-01T00:00:00Z", "2026-01-01T00:00:00Z"]);
             let spec = json!({
-                "parentRefs": self.list_of(3, Self::parent),
-                "hostnames": self.list_of(3, Self::host),
-                "rules": self.list_of(4, Self::rule),
+                "parentRefs": self.list_of(3, Self::random_parent_ref),
+                "hostnames": self.list_of(3, Self::random_host),
+                "rules": self.list_of(4, Self::random_route_rule),
             });
             let namespace = self.one_of(&["infra", "app"]);
             let kind = if self.chance(0.9) {
@@ -420,16 +418,31 @@ impl Generator {
             } else {
                 Kind::GrpcRoute
             };
-            let metadata = json!({"creationTimestamp": created, "annotations": self.plugins()});
+            let metadata =
+                json!({"creationTimestamp": created, "annotations": self.random_kong_annotations()});
             let route = json!({"metadata": metadata, "spec": spec});
             put(kind, namespace, &format!("r{index}"), route);
         }
         for index in 0..4 {
-            put(Kind::KongPlugin, "infra", &format!("p{index}"), self.plugin());
-            put(Kind::LimitPolicy, "infra", &format!("l{index}"), self.limits());
-            put(Kind::Ingress, "infra", &format!("i{index}"), self.ingress());
-            let mut consumer =
-                json!({"username": format!("c{}", index % 3), "metadata": {"annotations": self.plugins()}});
+            put(
+                Kind::KongPlugin,
+                "infra",
+                &format!("p{index}"),
+                self.random_kong_plugin(),
+            );
+            put(
+                Kind::LimitPolicy,
+                "infra",
+                &format!("l{index}"),
+                self.random_limit_policy(),
+            );
+            put(
+                Kind::Ingress,
+                "infra",
+                &format!("i{index}"),
+                self.random_ingress(),
+            );
+            let mut consumer = json!({"username": format!("c{}", index % 3), "metadata": {"annotations": self.random_kong_annotations()}});
             consumer["consumerGroups"] = self.list_of(1, |generator| generator.one_of(&["g", "h"]).into());
             put(Kind::KongConsumer, "infra", &format!("c{index}"), consumer);
         }
@@ -438,7 +451,7 @@ impl Generator {
             json!({"spec": {"targetRefs": [{"kind": "Service", "name": "two"}], "validation": validation}});
         put(Kind::BackendTlsPolicy, "infra", "tls", policy);
         put(Kind::KongConsumerGroup, "infra", "g", json!({}));
-        let mut everywhere = self.plugin();
+        let mut everywhere = self.random_kong_plugin();
         everywhere["metadata"] = json!({"labels": {"global": self.one_of(&["true", "false"])}});
         put(Kind::KongClusterPlugin, "", "all", everywhere);
         objects
@@ -454,7 +467,7 @@ fn any_objects_yield_a_valid_configuration() {
     let secret = json!({"data": {"tls.crt": cert, "tls.key": STANDARD.encode(key.serialize_pem())}});
     let secret = weir_kubernetes::Manifest::from(secret);
     for seed in 0..seed_count(100) {
-        let mut objects = Generator(StdRng::seed_from_u64(seed)).objects();
+        let mut objects = RandomObjectGenerator(StdRng::seed_from_u64(seed)).random_objects();
         objects.insert(Kind::Secret, Name::new("infra", "cert"), secret.clone());
         let options = Options {
             take_over: ["kong", "nginx"].map(str::to_owned).into(),
@@ -494,7 +507,7 @@ const TENANT_OBJECTS: &str = "
 ";
 
 /// Returns everything in `config` that determines how the tenant's requests are handled.
-fn tenant_config(config: &Config) -> String {
+fn describe_tenant_config(config: &Config) -> String {
     let (mut routes, others): (Vec<_>, Vec<_>) = config
         .routes
         .iter()
@@ -554,7 +567,7 @@ fn no_objects_in_other_namespaces_change_a_tenants_routes() {
         };
         let tenant: Vec<(String, String, Value)> =
             serde_saphyr::from_str(&TENANT_OBJECTS.replace("tenant.example", host)).unwrap();
-        let mut noisy = Generator(StdRng::seed_from_u64(seed)).objects();
+        let mut noisy = RandomObjectGenerator(StdRng::seed_from_u64(seed)).random_objects();
         // A global plugin is meant to affect everyone.
         noisy.remove(Kind::KongClusterPlugin, &Name::new("", "all"));
         let mut quiet = Objects::default();
@@ -575,7 +588,7 @@ fn no_objects_in_other_namespaces_change_a_tenants_routes() {
         }
         let [quiet, noisy] = [quiet, noisy].map(|objects| {
             let answer = assert_valid_config(&objects, &options, &format!("seed {seed}"));
-            tenant_config(&answer.configuration.unwrap())
+            describe_tenant_config(&answer.configuration.unwrap())
         });
         assert_eq!(quiet, noisy, "seed {seed}");
     }

@@ -6,7 +6,7 @@ use crate::check::Manifests;
 use crate::options::Options;
 use crate::{CheckResult, ManifestReport};
 
-fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
+fn ingress_manifest(name: &str, class: Option<&str>, annotations: &Value) -> Value {
     let prefixed =
         |(key, value): (&String, &Value)| (format!("nginx.ingress.kubernetes.io/{key}"), value.clone());
     let annotations: Value = annotations.as_object().unwrap().iter().map(prefixed).collect();
@@ -20,13 +20,13 @@ fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
     })
 }
 
-fn check(text: &str) -> ManifestReport {
+fn check_manifests(text: &str) -> ManifestReport {
     let mut manifests = Manifests::default();
     manifests.add("a.yaml", text).unwrap();
-    manifests.check(&options())
+    manifests.check(&test_options())
 }
 
-fn options() -> Options {
+fn test_options() -> Options {
     Options {
         take_over: ["kong", "nginx"].map(str::to_owned).into(),
         ..Options::default()
@@ -34,7 +34,7 @@ fn options() -> Options {
 }
 
 /// Returns the check result of the object `name`, and its reasons.
-fn result(report: &ManifestReport, name: &str) -> (CheckResult, String) {
+fn check_result_of(report: &ManifestReport, name: &str) -> (CheckResult, String) {
     let object = report.objects.iter().find(|one| one.name.ends_with(name));
     let object = object.unwrap_or_else(|| panic!("no {name} in {report:?}"));
     (object.result, object.reasons.join("; "))
@@ -84,8 +84,8 @@ fn each_ingress_gets_a_result_and_a_reason_without_its_services_and_secrets() {
         ),
         (Some("traefik"), json!({}), CheckResult::Skipped, "traefik"),
     ] {
-        let report = check(&ingress("web", class, &annotations).to_string());
-        let (actual, reasons) = result(&report, "web");
+        let report = check_manifests(&ingress_manifest("web", class, &annotations).to_string());
+        let (actual, reasons) = check_result_of(&report, "web");
         assert_eq!(actual, expected, "{annotations}: {reasons}");
         assert!(
             reasons.contains(reason) && reasons.is_empty() == reason.is_empty(),
@@ -93,7 +93,7 @@ fn each_ingress_gets_a_result_and_a_reason_without_its_services_and_secrets() {
         );
         assert_eq!(report.warnings, [""; 0]);
     }
-    let report = check(&ingress("web", None, &json!({})).to_string());
+    let report = check_manifests(&ingress_manifest("web", None, &json!({})).to_string());
     assert_eq!(report.assumptions, ["`nginx` is the default IngressClass"]);
     assert_eq!(
         report.unchecked,
@@ -115,11 +115,11 @@ kind: IngressClass\napiVersion: networking.k8s.io/v1\nmetadata: {{name: nginx}}\
 kind: Ingress\napiVersion: extensions/v1beta1\nmetadata: {{name: old}}\n---
 kind: TCPIngress\napiVersion: configuration.konghq.com/v1beta1\nmetadata: {{name: tcp}}\n---
 kind: Gateway\napiVersion: networking.istio.io/v1\nmetadata: {{name: istio}}\n---\nreplicas: 3\n",
-        ingress("guarded", Some("nginx"), &basic),
-        ingress("classless", None, &basic),
-        ingress("internal", Some("nginx-internal"), &json!({})),
+        ingress_manifest("guarded", Some("nginx"), &basic),
+        ingress_manifest("classless", None, &basic),
+        ingress_manifest("internal", Some("nginx-internal"), &json!({})),
     );
-    let report = check(&text);
+    let report = check_manifests(&text);
     for (name, reason) in [
         ("guarded", "no usable user"),
         ("classless", "no class"),
@@ -127,7 +127,7 @@ kind: Gateway\napiVersion: networking.istio.io/v1\nmetadata: {{name: istio}}\n--
         ("old", "removed in Kubernetes 1.22"),
         ("tcp", "does not support"),
     ] {
-        let (actual, reasons) = result(&report, name);
+        let (actual, reasons) = check_result_of(&report, name);
         assert!(
             actual == CheckResult::Closed && reasons.contains(reason),
             "{name}: {reasons}"
@@ -154,9 +154,9 @@ fn gateway_api_and_kong_objects_are_checked_too() {
         route("filtered", "edge", "", "filters: [{type: ExternalAuth}]"),
         route("foreign", "other", "", ""),
     ];
-    let report = check(&text.concat());
+    let report = check_manifests(&text.concat());
     assert_eq!(
-        ["edge", "plain", "guarded", "filtered", "foreign"].map(|name| result(&report, name).0),
+        ["edge", "plain", "guarded", "filtered", "foreign"].map(|name| check_result_of(&report, name).0),
         [
             CheckResult::Working,
             CheckResult::Working,
@@ -166,21 +166,21 @@ fn gateway_api_and_kong_objects_are_checked_too() {
         ],
         "{report:#?}"
     );
-    assert!(result(&report, "directory").1.contains("ldap-auth"));
+    assert!(check_result_of(&report, "directory").1.contains("ldap-auth"));
 }
 
 #[test]
 fn no_finding_is_lost_among_many_objects_or_to_a_duplicate() {
     let different = json!({"custom-http-errors": "404"});
     let mut items: Vec<_> = (0..1100)
-        .map(|number| ingress(&format!("n{number}"), Some("nginx"), &different))
+        .map(|number| ingress_manifest(&format!("n{number}"), Some("nginx"), &different))
         .collect();
-    items.insert(0, ingress("n7", Some("nginx"), &json!({})));
+    items.insert(0, ingress_manifest("n7", Some("nginx"), &json!({})));
     for item in &mut items {
         item["spec"]["tls"].take();
         item.as_object_mut().unwrap().remove("kind");
     }
-    let report = check(&json!({"kind": "IngressList", "items": items}).to_string());
+    let report = check_manifests(&json!({"kind": "IngressList", "items": items}).to_string());
     assert_eq!(
         report
             .objects
@@ -206,7 +206,7 @@ fn a_syntax_error_names_its_line_without_quoting_it() {
 
 #[test]
 fn a_mistake_in_a_manifest_is_never_skipped_or_reported_as_working() {
-    let valid = ingress("web", Some("nginx"), &json!({})).to_string();
+    let valid = ingress_manifest("web", Some("nginx"), &json!({})).to_string();
     for (right, wrong, reason) in [
         ("\"Ingress\"", "\"ingress\"", "kind `ingress`"),
         ("\"Ingress\"", "\"Ingress \"", "kind `Ingress `"),
@@ -232,11 +232,11 @@ fn a_mistake_in_a_manifest_is_never_skipped_or_reported_as_working() {
         ("\"name\":\"http\"", "\"numbr\":80", "has no port"),
         ("\"name\":\"http\"", "\"number\":\"80\"", "invalid object"),
     ] {
-        let report = check(&format!(
+        let report = check_manifests(&format!(
             r#"{{"kind": "list", "items": [{}]}}"#,
             valid.replace(right, wrong)
         ));
-        let (actual, reasons) = result(&report, "web");
+        let (actual, reasons) = check_result_of(&report, "web");
         assert!(
             actual == CheckResult::Closed && reasons.contains(reason),
             "{wrong}: {reasons}"
@@ -246,7 +246,7 @@ fn a_mistake_in_a_manifest_is_never_skipped_or_reported_as_working() {
 
 #[test]
 fn a_broken_document_is_reported_with_its_line_and_the_others_are_checked() {
-    let valid = |name| ingress(name, Some("nginx"), &json!({})).to_string();
+    let valid = |name| ingress_manifest(name, Some("nginx"), &json!({})).to_string();
     let twice = valid("twice").replace(
         r#""ingressClassName":"#,
         "\"ingressClassName\":\"traefik\",\n \"ingressClassName\":",
@@ -266,9 +266,9 @@ fn a_broken_document_is_reported_with_its_line_and_the_others_are_checked() {
         errors[1].starts_with("a.yaml: document at line 10: ") && errors.len() == 2,
         "{errors:?}"
     );
-    let report = manifests.check(&options());
+    let report = manifests.check(&test_options());
     assert_eq!(
-        ["first", "twice", "last"].map(|name| result(&report, name).0),
+        ["first", "twice", "last"].map(|name| check_result_of(&report, name).0),
         [CheckResult::Working; 3]
     );
     assert_eq!(
@@ -290,15 +290,15 @@ fn a_broken_document_is_reported_with_its_line_and_the_others_are_checked() {
 fn a_closed_object_names_the_cause_beside_its_other_findings() {
     let ignored = json!({"service-upstream": "true"});
     let on_host = |name: &str, class, annotations: &Value, host: &str| {
-        let mut object = ingress(name, Some(class), annotations);
+        let mut object = ingress_manifest(name, Some(class), annotations);
         object["spec"]["rules"][0]["host"] = host.into();
         object
     };
-    let mut plugin = ingress("plugin", Some("kong"), &ignored);
+    let mut plugin = ingress_manifest("plugin", Some("kong"), &ignored);
     plugin["metadata"]["annotations"]["konghq.com/plugins"] = "directory".into();
     let mut pathless = on_host("pathless", "nginx", &ignored, "a.test");
     pathless["spec"]["rules"][0]["http"].take();
-    let report = check(&json!([
+    let report = check_manifests(&json!([
         on_host("winner", "nginx", &json!({}), "a.test"),
         on_host("noisy", "nginx", &ignored, "a.test"),
         on_host("quiet", "nginx", &json!({}), "a.test"),
@@ -320,13 +320,13 @@ fn a_closed_object_names_the_cause_beside_its_other_findings() {
         ("plugin", "Kong plugin"),
         ("empty", "no backend"),
     ] {
-        let (actual, reasons) = result(&report, name);
+        let (actual, reasons) = check_result_of(&report, name);
         assert!(
             actual == CheckResult::Closed && reasons.matches(cause).count() == 1,
             "{name}: {reasons}"
         );
     }
-    assert_eq!(result(&report, "pathless").0, CheckResult::Different);
+    assert_eq!(check_result_of(&report, "pathless").0, CheckResult::Different);
 }
 
 #[test]
@@ -365,9 +365,9 @@ fn minor_differences_are_listed_for_the_ingresses_that_they_affect() {
         (json!({}), ("\"/\"", "\"/a%20b\""), &["`/a%2520b`"]),
         (json!({}), ("\"/\"", "\"/a:b:c:d:e\""), &["`%40`"]),
     ] {
-        let mut object = ingress("web", Some("nginx"), &annotations);
+        let mut object = ingress_manifest("web", Some("nginx"), &annotations);
         object["metadata"]["annotations"]["nginx.ingress.kubernetes.io/ssl-redirect"] = "false".into();
-        let report = check(&object.to_string().replace(edit.0, edit.1));
+        let report = check_manifests(&object.to_string().replace(edit.0, edit.1));
         let actual = &report.objects[0].differences;
         assert!(
             actual.len() == expected.len()
@@ -379,20 +379,21 @@ fn minor_differences_are_listed_for_the_ingresses_that_they_affect() {
         );
         assert!(report.differences.iter().any(|text| text.contains("`Via`")));
     }
-    let report = check(&ingress("web", Some("kong"), &json!({"enable-cors": "true"})).to_string());
+    let report =
+        check_manifests(&ingress_manifest("web", Some("kong"), &json!({"enable-cors": "true"})).to_string());
     assert!(report.differences.is_empty() && report.objects[0].differences.is_empty());
 }
 
 #[test]
 fn a_renamed_or_malformed_config_map_is_reported() {
     let config_map = |name: &str, value: Value| json!({"kind": "ConfigMap", "metadata": {"namespace": "ingress-nginx", "name": name}, "data": {"hsts": value}});
-    let report = check(&config_map("edge-nginx-controller", "false".into()).to_string());
+    let report = check_manifests(&config_map("edge-nginx-controller", "false".into()).to_string());
     assert!(
         report.warnings[0].contains("`kubernetes.nginx_config_map`"),
         "{report:?}"
     );
-    let report = check(&config_map("ingress-nginx-controller", false.into()).to_string());
-    let (actual, reasons) = result(&report, "controller");
+    let report = check_manifests(&config_map("ingress-nginx-controller", false.into()).to_string());
+    let (actual, reasons) = check_result_of(&report, "controller");
     assert!(
         actual == CheckResult::Closed && reasons.contains("`hsts` is not a string"),
         "{reasons}"
@@ -403,16 +404,19 @@ fn a_renamed_or_malformed_config_map_is_reported() {
 fn the_classes_of_the_helm_chart_are_checked_unless_the_configuration_names_a_controller() {
     let class = json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "edge"},
         "spec": {"controller": "weir-gateway.github.io/weir/weir"}});
-    let text = json!([class, ingress("app", Some("edge"), &json!({}))]).to_string();
-    assert_eq!(result(&check(&text), "app").0, CheckResult::Working);
+    let text = json!([class, ingress_manifest("app", Some("edge"), &json!({}))]).to_string();
+    assert_eq!(
+        check_result_of(&check_manifests(&text), "app").0,
+        CheckResult::Working
+    );
     let mut manifests = Manifests::default();
     manifests.add("a.yaml", &text).unwrap();
     let controller = "weir-gateway.github.io/weir/second".to_owned();
     assert_eq!(
-        result(
+        check_result_of(
             &manifests.check(&Options {
                 controller,
-                ..options()
+                ..test_options()
             }),
             "app"
         )
@@ -444,8 +448,10 @@ fn a_limit_policy_that_the_crd_rejects_is_closed() {
         let target = json!({"group": "networking.k8s.io", "kind": "Ingress", "name": "app"});
         let policy = json!({"apiVersion": "weir-gateway.github.io/v1alpha1", "kind": "LimitPolicy", "metadata": {"name": "limit"},
             "spec": {"targetRefs": [target], "rules": [rule]}});
-        let (verdict, reasons) = result(
-            &check(&json!([policy, ingress("app", Some("nginx"), &json!({}))]).to_string()),
+        let (verdict, reasons) = check_result_of(
+            &check_manifests(
+                &json!([policy, ingress_manifest("app", Some("nginx"), &json!({}))]).to_string(),
+            ),
             "limit",
         );
         assert_eq!(
@@ -464,7 +470,7 @@ fn a_limit_policy_that_the_crd_rejects_is_closed() {
 #[test]
 fn an_undated_manifest_is_the_newest_object_unless_it_replaces_a_dated_one() {
     let of = |namespace: &str, created: Value| {
-        let mut object = ingress("web", Some("nginx"), &json!({}));
+        let mut object = ingress_manifest("web", Some("nginx"), &json!({}));
         object["metadata"]["namespace"] = namespace.into();
         object["metadata"]["creationTimestamp"] = created;
         object
@@ -479,8 +485,9 @@ fn an_undated_manifest_is_the_newest_object_unless_it_replaces_a_dated_one() {
                 of(served, Value::Null)
             ]),
         ] {
-            let report = check(&objects.to_string());
-            let results = [served, closed].map(|namespace| result(&report, &format!("{namespace}/web")).0);
+            let report = check_manifests(&objects.to_string());
+            let results =
+                [served, closed].map(|namespace| check_result_of(&report, &format!("{namespace}/web")).0);
             assert_eq!(results, [CheckResult::Working, CheckResult::Closed], "{objects}");
         }
     }
@@ -493,16 +500,16 @@ fn an_access_setting_without_a_value_is_checked_as_empty() {
         "data": {"whitelist-source-range": null},
     });
     for objects in [
-        json!([ingress(
+        json!([ingress_manifest(
             "web",
             Some("nginx"),
             &json!({"allowlist-source-range": null})
         )]),
-        json!([ingress("web", Some("nginx"), &json!({"auth-url": null}))]),
-        json!([ingress("web", Some("nginx"), &json!({})), config_map]),
+        json!([ingress_manifest("web", Some("nginx"), &json!({"auth-url": null}))]),
+        json!([ingress_manifest("web", Some("nginx"), &json!({})), config_map]),
     ] {
         assert_eq!(
-            result(&check(&objects.to_string()), "web").0,
+            check_result_of(&check_manifests(&objects.to_string()), "web").0,
             CheckResult::Closed,
             "{objects}"
         );

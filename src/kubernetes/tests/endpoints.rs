@@ -31,14 +31,17 @@ fn headless_services_and_manual_slices_have_endpoints() {
    {matches: [{path: {type: Exact, value: /manual}}], backendRefs: [{name: manual, port: 8080}]},
    {matches: [{path: {type: Exact, value: /headless}}], backendRefs: [{name: headless, port: 8080}]}]}}",
     );
-    assert_eq!(cluster.conditions("HTTPRoute a"), "same: Accepted ResolvedRefs");
     assert_eq!(
-        cluster.send("infra_same_80", "a.test/headless"),
+        cluster.summarize_conditions_of("HTTPRoute a"),
+        "same: Accepted ResolvedRefs"
+    );
+    assert_eq!(
+        cluster.simulate_request("infra_same_80", "a.test/headless"),
         "infra_headless_8080"
     );
     let targets = &cluster.config_document["upstreams"][1]["targets"];
     assert_eq!(
-        super::text(&super::elements(targets)[0]),
+        super::json_to_text(&super::json_array_items(targets)[0]),
         "service:infra/manual:8080"
     );
     let expected = [
@@ -78,7 +81,7 @@ fn terminating_pods_are_used_only_if_no_other_is_ready() {
         pod_addresses(&cluster)["service:infra/one:8080"],
         ["10.0.0.1:3000"]
     );
-    cluster.put(&slice(false));
+    cluster.upsert_objects(&slice(false));
     assert_eq!(
         pod_addresses(&cluster)["service:infra/one:8080"],
         ["10.0.0.2:3000"]

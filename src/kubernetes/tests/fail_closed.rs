@@ -2,27 +2,27 @@
 
 use serde_json::{Value, json};
 
-use super::{Cluster, elements, text};
+use super::{Cluster, json_array_items, json_to_text};
 
-const ROUTE: &str = "
+const ROUTE_YAML: &str = "
 - {kind: HTTPRoute, name: a, annotations: {konghq.com/plugins: 'PLUGINS'}, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: HTTPRoute, name: other, spec: {parentRefs: [{name: all}], rules: [{backendRefs: [{name: two, port: 8080}]}]}}
 ";
 
-fn policy(name: &str, (kind, target): (&str, &str), rules: &str) -> String {
+fn limit_policy_yaml(name: &str, (kind, target): (&str, &str), rules: &str) -> String {
     format!(
         "- {{kind: LimitPolicy, name: {name}, spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: {kind}, name: {target}}}], rules: [{rules}]}}}}\n"
     )
 }
 
-fn with_policy(rules: &str) -> Cluster {
-    Cluster::new(&(ROUTE.replace("PLUGINS", "") + &policy("p", ("HTTPRoute", "a"), rules)))
+fn cluster_with_policy(rules: &str) -> Cluster {
+    Cluster::new(&(ROUTE_YAML.replace("PLUGINS", "") + &limit_policy_yaml("p", ("HTTPRoute", "a"), rules)))
 }
 
-fn windows(cluster: &Cluster) -> Vec<String> {
-    let rules = elements(&cluster.config_document["rules"]);
-    let windows = rules.iter().flat_map(|rule| elements(&rule["windows"]));
-    windows.map(|window| text(&window)).collect()
+fn configured_rule_windows(cluster: &Cluster) -> Vec<String> {
+    let rules = json_array_items(&cluster.config_document["rules"]);
+    let windows = rules.iter().flat_map(|rule| json_array_items(&rule["windows"]));
+    windows.map(|window| json_to_text(&window)).collect()
 }
 
 #[test]
@@ -45,17 +45,17 @@ fn the_valid_parts_of_a_policy_are_enforced() {
         ),
         ("{name: 'a b', windows: 5/minute}", &["5/minute"]),
     ] {
-        let cluster = with_policy(rules);
-        assert_eq!(windows(&cluster), expected, "{rules}");
+        let cluster = cluster_with_policy(rules);
+        assert_eq!(configured_rule_windows(&cluster), expected, "{rules}");
         let told = "a: Accepted Enforced=PartiallyEnforced PartiallyInvalid(Invalid)";
-        assert_eq!(cluster.conditions("LimitPolicy p"), told, "{rules}");
+        assert_eq!(cluster.summarize_conditions_of("LimitPolicy p"), told, "{rules}");
         assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"], "{rules}");
     }
-    assert_eq!(with_policy("{windows: 5/minute}").unenforced(), [""; 0]);
+    assert_eq!(cluster_with_policy("{windows: 5/minute}").unenforced(), [""; 0]);
 }
 
 /// Returns the limits of all rules, as the node would enforce them.
-fn limits(cluster: &Cluster) -> String {
+fn describe_enforced_limits(cluster: &Cluster) -> String {
     let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration
         .unwrap();
@@ -77,8 +77,8 @@ fn a_policy_has_buckets_concurrency_queues_bans_and_billing_periods() {
             "100/month-from-15@Europe/Berlin, ban 10m after 20/minute",
         ),
     ] {
-        let cluster = with_policy(&format!("{{{rule}}}"));
-        assert_eq!(limits(&cluster), expected);
+        let cluster = cluster_with_policy(&format!("{{{rule}}}"));
+        assert_eq!(describe_enforced_limits(&cluster), expected);
         assert_eq!(cluster.unenforced(), [""; 0], "{rule}");
     }
 }
@@ -98,10 +98,10 @@ fn an_invalid_burst_queue_or_ban_leaves_the_other_limits_enforced() {
         ("rate: 1/second, ban: {after: often, for: 1m}", "1/second burst 1"),
         ("windows: [5/minute, 100/month@Mars/Olympus]", "5/minute"),
     ] {
-        let cluster = with_policy(&format!("{{{rule}}}"));
-        assert_eq!(limits(&cluster), expected, "{rule}");
+        let cluster = cluster_with_policy(&format!("{{{rule}}}"));
+        assert_eq!(describe_enforced_limits(&cluster), expected, "{rule}");
         let told = "a: Accepted Enforced=PartiallyEnforced PartiallyInvalid(Invalid)";
-        assert_eq!(cluster.conditions("LimitPolicy p"), told, "{rule}");
+        assert_eq!(cluster.summarize_conditions_of("LimitPolicy p"), told, "{rule}");
         assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"], "{rule}");
     }
 }
@@ -121,12 +121,19 @@ fn a_bucket_in_a_bounded_cluster_is_reported() {
             0,
         ),
     ] {
-        let mut cluster = Cluster::new(&ROUTE.replace("PLUGINS", ""));
+        let mut cluster = Cluster::new(&ROUTE_YAML.replace("PLUGINS", ""));
         cluster.options.mode = "bounded".to_owned();
-        cluster.put(&policy("p", ("HTTPRoute", "a"), &format!("{{{rule}}}")));
+        cluster.upsert_objects(&limit_policy_yaml(
+            "p",
+            ("HTTPRoute", "a"),
+            &format!("{{{rule}}}"),
+        ));
         cluster.reconcile();
         assert_eq!(
-            (limits(&cluster).as_str(), cluster.unenforced().len()),
+            (
+                describe_enforced_limits(&cluster).as_str(),
+                cluster.unenforced().len()
+            ),
             (expected, reported),
             "{rule}"
         );
@@ -148,39 +155,46 @@ fn a_deny_list_is_enforced_or_its_routes_are_closed() {
             Value::Null,
         ),
     ] {
-        let cluster = with_policy(&format!("{{{rule}}}"));
+        let cluster = cluster_with_policy(&format!("{{{rule}}}"));
         if deny.is_null() {
-            assert_eq!(cluster.send("infra_same_80", "a.test/"), "503", "{rule}");
+            assert_eq!(
+                cluster.simulate_request("infra_same_80", "a.test/"),
+                "503",
+                "{rule}"
+            );
         } else {
             assert_eq!(
-                cluster.send("infra_same_80", "a.test/"),
+                cluster.simulate_request("infra_same_80", "a.test/"),
                 "infra_one_8080",
                 "{rule}"
             );
             assert_eq!(cluster.config_document["rules"][0]["deny"], deny, "{rule}");
         }
-        assert_eq!(cluster.send("infra_all_80", "a.test/"), "infra_two_8080");
+        assert_eq!(
+            cluster.simulate_request("infra_all_80", "a.test/"),
+            "infra_two_8080"
+        );
         assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"], "{rule}");
     }
 }
 
 #[test]
 fn an_invalid_policy_does_not_override_a_default() {
-    let mut cluster = with_policy("{windows: 9/fortnight}");
-    cluster.put(&policy(
+    let mut cluster = cluster_with_policy("{windows: 9/fortnight}");
+    cluster.upsert_objects(&limit_policy_yaml(
         "platform",
         ("Gateway", "same"),
         "{default: true, windows: 5/minute}",
     ));
     cluster.reconcile();
-    assert_eq!(windows(&cluster), ["5/minute"]);
+    assert_eq!(configured_rule_windows(&cluster), ["5/minute"]);
 }
 
 #[test]
 fn a_missing_target_is_reported() {
     for target in ["gone", "a, sectionName: gone"] {
-        let objects =
-            ROUTE.replace("PLUGINS", "") + &policy("p", ("HTTPRoute", target), "{windows: 5/minute}");
+        let objects = ROUTE_YAML.replace("PLUGINS", "")
+            + &limit_policy_yaml("p", ("HTTPRoute", target), "{windows: 5/minute}");
         assert_eq!(Cluster::new(&objects).unenforced(), ["LimitPolicy infra/p"]);
     }
 }
@@ -197,15 +211,15 @@ fn the_valid_parts_of_a_rate_limiting_plugin_are_enforced() {
             "config: {minute: 5}, configPatches: [{path: /redis/password, valueFrom: {secretKeyRef: {name: gone, key: a}}}]",
         ),
     ] {
-        let mut cluster = Cluster::new(&ROUTE.replace("PLUGINS", "p"));
+        let mut cluster = Cluster::new(&ROUTE_YAML.replace("PLUGINS", "p"));
         cluster.options.mode = mode.to_owned();
-        cluster.put(&format!(
+        cluster.upsert_objects(&format!(
             "- {{kind: KongPlugin, name: p, plugin: rate-limiting, {plugin}}}"
         ));
         cluster.reconcile();
-        assert_eq!(windows(&cluster), ["5/minute"], "{plugin}");
+        assert_eq!(configured_rule_windows(&cluster), ["5/minute"], "{plugin}");
         assert_eq!(
-            cluster.conditions("KongPlugin p"),
+            cluster.summarize_conditions_of("KongPlugin p"),
             "Programmed PartiallyInvalid(Invalid)",
             "{plugin}"
         );
@@ -221,9 +235,9 @@ fn an_inactive_plugin_of_a_route_does_not_override_that_of_its_service() {
 - {{kind: Service, name: one, annotations: {{konghq.com/plugins: q}}, spec: {{ports: [{{port: 8080}}]}}}}
 - {{kind: KongPlugin, name: p, plugin: rate-limiting, {plugin}}}
 - {{kind: KongPlugin, name: q, plugin: rate-limiting, config: {{minute: 5}}}}",
-            ROUTE.replace("PLUGINS", "p")
+            ROUTE_YAML.replace("PLUGINS", "p")
         ));
-        assert_eq!(windows(&cluster), ["5/minute"], "{plugin}");
+        assert_eq!(configured_rule_windows(&cluster), ["5/minute"], "{plugin}");
     }
 }
 
@@ -240,12 +254,16 @@ fn access_plugins_that_cannot_be_enforced_close_their_route_and_are_reported() {
         ("gone", "HTTPRoute infra/a"),
         ("allow, deny", "HTTPRoute infra/a"),
     ] {
-        let cluster = Cluster::new(&(ROUTE.replace("PLUGINS", named) + plugins));
-        assert_eq!(cluster.send("infra_same_80", "a.test/"), "503", "{named}");
+        let cluster = Cluster::new(&(ROUTE_YAML.replace("PLUGINS", named) + plugins));
+        assert_eq!(
+            cluster.simulate_request("infra_same_80", "a.test/"),
+            "503",
+            "{named}"
+        );
         assert_eq!(cluster.unenforced(), [reported]);
     }
     assert_eq!(
-        Cluster::new(&(ROUTE.replace("PLUGINS", "allow") + plugins)).unenforced(),
+        Cluster::new(&(ROUTE_YAML.replace("PLUGINS", "allow") + plugins)).unenforced(),
         [""; 0]
     );
 }
@@ -260,10 +278,10 @@ fn an_ingress_allowlist_is_enforced_under_both_names_or_closes_the_ingress() {
     spec: {{ingressClassName: weir, defaultBackend: {{service: {{name: one, port: {{number: 8080}}}}}}}}}}"
             ))
         };
-        let route = cluster("10.0.0.0/8").route("ingress_infra_a_default");
+        let route = cluster("10.0.0.0/8").proxy_route_named("ingress_infra_a_default");
         assert_eq!(route["ip_restriction"]["allow"], json!(["10.0.0.0/8"]));
         let invalid = cluster("nonsense");
-        assert_eq!(invalid.send("weir_ingress__80", "a.test/"), "503");
+        assert_eq!(invalid.simulate_request("weir_ingress__80", "a.test/"), "503");
         assert_eq!(invalid.unenforced(), ["Ingress infra/a"]);
     }
 }

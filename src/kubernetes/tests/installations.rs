@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Cluster, elements};
+use super::{Cluster, json_array_items};
 use crate::backend::endpoints_with;
 use crate::gateway_api::services::service_name;
 use crate::resources::{Kind, Name};
@@ -11,7 +11,7 @@ use crate::translate::pipeline::translate;
 const INGRESS_LISTENER: &str = "weir_ingress__80";
 
 /// Returns a cluster with `objects`, in which `to(NAME)` expands to an Ingress backend.
-fn cluster(objects: &str) -> Cluster {
+fn cluster_with_objects(objects: &str) -> Cluster {
     let class = "- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}";
     let objects = ["one", "two", "three"]
         .iter()
@@ -27,7 +27,7 @@ fn cluster(objects: &str) -> Cluster {
 #[test]
 fn a_gateway_without_a_load_balancer_has_its_cluster_ip() {
     for r#type in ["ClusterIP", "NodePort"] {
-        let mut cluster = cluster("");
+        let mut cluster = cluster_with_objects("");
         let gateway = Name::new("infra", "same");
         let name = Name::new("weir", service_name(&gateway, &cluster.options));
         let mut service = cluster.objects.get(Kind::Service, &name).unwrap().to_value();
@@ -42,7 +42,7 @@ fn a_gateway_without_a_load_balancer_has_its_cluster_ip() {
             .to_value();
         assert_eq!(status["addresses"][0]["value"], "10.96.0.9");
         assert!(
-            elements(&status["conditions"])
+            json_array_items(&status["conditions"])
                 .iter()
                 .all(|one| one["status"] == "True")
         );
@@ -51,12 +51,12 @@ fn a_gateway_without_a_load_balancer_has_its_cluster_ip() {
 
 #[test]
 fn an_external_name_needs_the_opt_in() {
-    let mut cluster = cluster(
+    let mut cluster = cluster_with_objects(
         "
 - {kind: Service, name: one, annotations: {konghq.com/protocol: https}, spec: {type: ExternalName, externalName: api.example.}}
 - {kind: Ingress, name: a, spec: {ingressClassName: weir, defaultBackend: to(one)}}",
     );
-    assert_eq!(cluster.send(INGRESS_LISTENER, "a.test/"), "503");
+    assert_eq!(cluster.simulate_request(INGRESS_LISTENER, "a.test/"), "503");
     cluster.options.allows_external_names = true;
     cluster.reconcile();
     let upstream = &cluster.config_document["upstreams"][0];
@@ -66,25 +66,25 @@ fn an_external_name_needs_the_opt_in() {
 
 #[test]
 fn an_ingress_wildcard_covers_one_label() {
-    let cluster = cluster(
+    let cluster = cluster_with_objects(
         "
 - {kind: Ingress, name: a, spec: {ingressClassName: weir, rules: [{host: '*.a.test', http: {paths: [{path: /, pathType: Prefix, backend: to(one)}]}}]}}",
     );
-    let answers =
-        ["x.a.test/", "y.x.a.test/", "a.test/"].map(|request| cluster.send(INGRESS_LISTENER, request));
+    let answers = ["x.a.test/", "y.x.a.test/", "a.test/"]
+        .map(|request| cluster.simulate_request(INGRESS_LISTENER, request));
     assert_eq!(answers, ["infra_one_8080", "404", "404"]);
 }
 
 #[test]
 fn a_default_backend_serves_the_hosts_of_its_own_ingress() {
-    let cluster = cluster(
+    let cluster = cluster_with_objects(
         "
 - {kind: Ingress, name: a, spec: {ingressClassName: weir, defaultBackend: to(one), rules: [{host: a.test}, {host: c.test}]}}
 - {kind: Ingress, name: b, spec: {ingressClassName: weir, defaultBackend: to(two), rules: [{host: b.test}]}}
 - {kind: Ingress, name: c, spec: {ingressClassName: weir, rules: [{host: c.test, http: {paths: [{path: /, pathType: Prefix, backend: to(three)}]}}]}}",
     );
-    let answers =
-        ["a.test/", "b.test/", "c.test/", "d.test/"].map(|request| cluster.send(INGRESS_LISTENER, request));
+    let answers = ["a.test/", "b.test/", "c.test/", "d.test/"]
+        .map(|request| cluster.simulate_request(INGRESS_LISTENER, request));
     assert_eq!(
         answers,
         ["infra_one_8080", "infra_two_8080", "infra_three_8080", "404"]
@@ -98,7 +98,7 @@ fn only_the_tcp_port_of_a_number_is_the_backend() {
             .split(' ')
             .map(|one| json!({"name": one, "port": 8080, "protocol": one}))
             .collect();
-        let cluster = cluster(&format!(
+        let cluster = cluster_with_objects(&format!(
             "
 - {{kind: Service, name: one, spec: {{ports: {}}}}}
 - {{kind: EndpointSlice, name: one, labels: {{kubernetes.io/service-name: one}}, endpoints: [{{addresses: [192.0.2.1]}}],
@@ -106,7 +106,10 @@ fn only_the_tcp_port_of_a_number_is_the_backend() {
 - {{kind: Ingress, name: a, spec: {{ingressClassName: weir, defaultBackend: to(one)}}}}",
             json!(ports)
         ));
-        assert_eq!(cluster.send(INGRESS_LISTENER, "a.test/"), "infra_one_8080");
+        assert_eq!(
+            cluster.simulate_request(INGRESS_LISTENER, "a.test/"),
+            "infra_one_8080"
+        );
         assert_eq!(
             endpoints_with(&cluster.objects, &Default::default())["service:infra/one:8080"][0].port(),
             1
@@ -116,7 +119,7 @@ fn only_the_tcp_port_of_a_number_is_the_backend() {
 
 #[test]
 fn both_http01_solvers_of_cert_manager_are_reached_before_the_certificate_exists() {
-    let cluster = cluster(
+    let cluster = cluster_with_objects(
         "
 - {kind: Ingress, name: app, annotations: {nginx.ingress.kubernetes.io/use-regex: 'true'}, spec: {ingressClassName: weir,
     tls: [{hosts: [a.test], secretName: pending}], rules: [{host: a.test, http: {paths: [
@@ -133,32 +136,32 @@ fn both_http01_solvers_of_cert_manager_are_reached_before_the_certificate_exists
     );
     for listener in [INGRESS_LISTENER, "infra_web_80"] {
         assert_eq!(
-            cluster.send(listener, "a.test/.well-known/acme-challenge/token"),
+            cluster.simulate_request(listener, "a.test/.well-known/acme-challenge/token"),
             "infra_two_8080"
         );
     }
     assert_eq!(
-        cluster.send(INGRESS_LISTENER, "a.test/.well-known/acme-challenge/in-place"),
+        cluster.simulate_request(INGRESS_LISTENER, "a.test/.well-known/acme-challenge/in-place"),
         "infra_three_8080"
     );
 }
 
 #[test]
 fn a_filter_may_set_the_forwarded_scheme_and_host() {
-    let cluster = cluster(
+    let cluster = cluster_with_objects(
         "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}], filters: [
     {type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: X-Forwarded-Proto, value: https}, {name: X-Forwarded-Host, value: b.test}]}}]}]}}",
     );
     assert_eq!(
-        cluster.route("http_infra_a_0")["request_headers"]["set"]["X-Forwarded-Proto"],
+        cluster.proxy_route_named("http_infra_a_0")["request_headers"]["set"]["X-Forwarded-Proto"],
         "https"
     );
 }
 
 #[test]
 fn of_two_releases_only_the_one_that_serves_a_route_reports_on_its_policies() {
-    let mut cluster = cluster(
+    let mut cluster = cluster_with_objects(
         "
 - {kind: HTTPRoute, name: a, annotations: {konghq.com/plugins: gone}, spec: {parentRefs: [{name: same}], rules: [{}]}}
 - {kind: LimitPolicy, name: p, spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: same}], rules: [{windows: 5/minute}]}}",
@@ -167,11 +170,11 @@ fn of_two_releases_only_the_one_that_serves_a_route_reports_on_its_policies() {
     "second".clone_into(&mut cluster.options.instance);
     let second = translate(&cluster.objects, &cluster.options);
     assert!(
-        second.statuses.is_empty() && second.services.is_empty(),
+        second.statuses.is_empty() && second.gateway_services.is_empty(),
         "{second:?}"
     );
     assert!(
-        second.events.is_empty() && second.unenforced.is_empty(),
+        second.events.is_empty() && second.unenforced_objects.is_empty(),
         "{second:?}"
     );
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Cluster, elements, text};
+use super::{Cluster, json_array_items, json_to_text};
 
 #[test]
 fn a_request_transformer_is_valid_on_any_route() {
@@ -14,10 +14,12 @@ fn a_request_transformer_is_valid_on_any_route() {
     spec: {{parentRefs: [{{name: same}}], rules: [{{matches: [{{path: {{value: /old}}}}], {rule}}}]}}}}{plugins}"
         ));
         assert!(
-            !cluster.conditions("HTTPRoute a").contains("Unsupported"),
+            !cluster
+                .summarize_conditions_of("HTTPRoute a")
+                .contains("Unsupported"),
             "{rule}"
         );
-        cluster.route("http_infra_a_0")
+        cluster.proxy_route_named("http_infra_a_0")
     };
     assert_eq!(
         route("backendRefs: [{name: one, port: 8080}]")["rewrite"],
@@ -41,16 +43,22 @@ fn the_older_consumer_keeps_its_name_and_its_key() {
 - {{kind: KongConsumer, namespace: web, name: c, created: '2020-01-01T00:00:00Z', username: app, custom_id: old, credentials: [key]}}
 - {{kind: KongConsumer, namespace: app, name: c, username: {username}, credentials: [key]}}"
         ));
-        let consumers = elements(&cluster.config_document["consumers"]);
+        let consumers = json_array_items(&cluster.config_document["consumers"]);
         assert_eq!(
             consumers
                 .iter()
-                .map(|one| text(&one["custom_id"]))
+                .map(|one| json_to_text(&one["custom_id"]))
                 .collect::<Vec<_>>(),
             ["old"]
         );
-        assert_eq!(cluster.conditions("KongConsumer web/c"), "Programmed");
-        assert_eq!(cluster.conditions("KongConsumer app/c"), "Programmed=Invalid");
+        assert_eq!(
+            cluster.summarize_conditions_of("KongConsumer web/c"),
+            "Programmed"
+        );
+        assert_eq!(
+            cluster.summarize_conditions_of("KongConsumer app/c"),
+            "Programmed=Invalid"
+        );
     }
 }
 
@@ -62,7 +70,7 @@ fn a_consumer_cannot_remove_authentication_from_a_route() {
 - {kind: HTTPRoute, name: a, annotations: {konghq.com/plugins: auth}, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: KongConsumer, namespace: app, name: c, username: c, annotations: {konghq.com/plugins: auth}}",
     );
-    assert!(cluster.route("http_infra_a_0")["auth"].is_object());
+    assert!(cluster.proxy_route_named("http_infra_a_0")["auth"].is_object());
     assert_eq!(cluster.unenforced(), ["KongConsumer app/c"]);
 }
 
@@ -76,8 +84,8 @@ fn names_and_ports_of_the_configuration_file_are_not_taken() {
     cluster.options.reserved_names = [("rules", ["default".to_owned()].into())].into();
     cluster.options.reserved_ports = [10_000].into();
     cluster.reconcile();
-    assert!(text(&cluster.config_document["rules"][0]["name"]).starts_with("default-"));
-    let listeners = elements(&cluster.config_document["listen"]);
+    assert!(json_to_text(&cluster.config_document["rules"][0]["name"]).starts_with("default-"));
+    let listeners = json_array_items(&cluster.config_document["listen"]);
     assert_eq!(listeners.len(), 3);
     assert!(listeners.iter().all(|one| one["address"] != "0.0.0.0:10000"));
 }
@@ -91,7 +99,7 @@ fn the_older_object_keeps_a_contested_rule_name_and_both_rules_are_enforced() {
 - {kind: LimitPolicy, name: p, spec: {targetRefs: [{kind: Service, name: one}], rules: [{name: service, windows: 7/minute}]}}
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
     );
-    let rules = elements(&cluster.config_document["rules"]);
+    let rules = json_array_items(&cluster.config_document["rules"]);
     let owner = rules
         .iter()
         .find(|rule| rule["name"] == "infra_p_service")

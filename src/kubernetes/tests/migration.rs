@@ -9,7 +9,7 @@ use crate::translate::pipeline::{Translation, translate};
 /// Returns a cluster with an Ingress and a Gateway that have the old controller's address, and no Weir Services yet.
 fn migrating_cluster() -> Cluster {
     let mut cluster = Cluster::new("");
-    cluster.put(
+    cluster.upsert_objects(
         "
 - {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}
 - {kind: Ingress, name: a, status: {loadBalancer: {ingress: [{ip: 192.0.2.7}]}},
@@ -20,10 +20,10 @@ fn migrating_cluster() -> Cluster {
     cluster
 }
 
-fn service<'a>(answer: &'a Translation, gateway: &str) -> Option<&'a Value> {
+fn service_of_gateway<'a>(answer: &'a Translation, gateway: &str) -> Option<&'a Value> {
     let is_of =
         |service: &&Value| service["metadata"]["annotations"]["weir-gateway.github.io/gateway"] == gateway;
-    answer.services.iter().find(is_of)
+    answer.gateway_services.iter().find(is_of)
 }
 
 #[test]
@@ -54,9 +54,9 @@ fn a_trial_gets_its_own_addresses_and_events_and_changes_no_status() {
     let mut cluster = migrating_cluster();
     cluster.options.is_trial = true;
     let answer = translate(&cluster.objects, &cluster.options);
-    assert!(answer.statuses.is_empty() && service(&answer, "weir/ingress_").is_some());
+    assert!(answer.statuses.is_empty() && service_of_gateway(&answer, "weir/ingress_").is_some());
     assert!(answer.events.iter().any(|event| event.kind == Kind::Ingress));
-    let gateway = service(&answer, "infra/a").unwrap();
+    let gateway = service_of_gateway(&answer, "infra/a").unwrap();
     assert!(
         gateway["spec"]["loadBalancerIP"].is_null() && gateway["metadata"]["annotations"]["dns"].is_null()
     );
@@ -67,5 +67,5 @@ fn the_load_balancer_outlives_the_last_ingress() {
     let mut cluster = migrating_cluster();
     cluster.reconcile();
     cluster.objects.remove(Kind::Ingress, &Name::new("infra", "a"));
-    assert!(service(&translate(&cluster.objects, &cluster.options), "weir/ingress_").is_some());
+    assert!(service_of_gateway(&translate(&cluster.objects, &cluster.options), "weir/ingress_").is_some());
 }

@@ -64,9 +64,9 @@ impl Cluster {
             },
             config_document: Value::Null,
         };
-        cluster.put(&format!("{BASE_OBJECTS}{objects}"));
+        cluster.upsert_objects(&format!("{BASE_OBJECTS}{objects}"));
         for namespace in ["infra", "web"] {
-            let (cert, key) = certificate(&["example.org"]);
+            let (cert, key) = generate_cert_and_key(&["example.org"]);
             let (cert, key) = (STANDARD.encode(cert), STANDARD.encode(key));
             let secret = json!({"metadata": {}, "data": {"tls.crt": cert, "tls.key": key}});
             let name = Name::new(namespace, "cert");
@@ -77,7 +77,7 @@ impl Cluster {
     }
 
     /// Adds the objects in a YAML list, replacing any with the same kind and name.
-    fn put(&mut self, objects: &str) {
+    fn upsert_objects(&mut self, objects: &str) {
         let list: Vec<Value> = serde_saphyr::from_str(objects).unwrap();
         for mut object in list {
             let text = |key: &str, default: &str| object[key].as_str().unwrap_or(default).to_owned();
@@ -108,7 +108,10 @@ impl Cluster {
     fn loaded_objects(&self) -> Objects {
         let referenced = crate::references(&self.objects, &self.options);
         let mut loaded = self.objects.clone();
-        for kind in Kind::ALL.into_iter().filter(|kind| kind.is_loaded_by_reference()) {
+        for kind in Kind::ALL
+            .into_iter()
+            .filter(|kind| kind.is_loaded_only_if_referenced())
+        {
             for (name, _) in self.objects.iter(kind) {
                 if !referenced.contains(&(kind, name.clone())) {
                     loaded.remove(kind, name);
@@ -129,7 +132,7 @@ impl Cluster {
                 self.objects
                     .insert(status.kind, status.name.clone(), object.into());
             }
-            for (index, service) in answer.services.iter().enumerate() {
+            for (index, service) in answer.gateway_services.iter().enumerate() {
                 let text = |key: &str| service["metadata"][key].as_str().unwrap();
                 let name = Name::new(text("namespace"), text("name"));
                 let mut service = service.clone();
@@ -149,8 +152,8 @@ impl Cluster {
     }
 
     /// Returns the proxy route with this name.
-    fn route(&self, name: &str) -> Value {
-        let mut routes = elements(&self.config_document["routes"]).into_iter();
+    fn proxy_route_named(&self, name: &str) -> Value {
+        let mut routes = json_array_items(&self.config_document["routes"]).into_iter();
         routes
             .find(|route| route["name"] == name)
             .unwrap_or_else(|| panic!("no route {name}: {}", self.config_document))
@@ -158,7 +161,7 @@ impl Cluster {
 
     /// Returns the upstream of `route`.
     fn upstream_of(&self, route: &Value) -> Value {
-        let mut upstreams = elements(&self.config_document["upstreams"]).into_iter();
+        let mut upstreams = json_array_items(&self.config_document["upstreams"]).into_iter();
         upstreams
             .find(|one| one["name"] == route["upstream"])
             .unwrap_or_default()
@@ -175,7 +178,8 @@ impl Cluster {
 
     /// Returns the objects that are reported as not enforced as written.
     fn unenforced(&self) -> Vec<String> {
-        let unenforced = crate::translate::pipeline::translate(&self.objects, &self.options).unenforced;
+        let unenforced =
+            crate::translate::pipeline::translate(&self.objects, &self.options).unenforced_objects;
         unenforced
             .iter()
             .map(|one| format!("{} {}", one.kind.resource().kind, one.name))
@@ -192,23 +196,23 @@ impl Cluster {
 
     /// Summarizes the conditions of an object such as `HTTPRoute app/one`. A true condition appears as `TYPE` or
     /// `TYPE(REASON)`, and a false one as `TYPE=REASON`. The conditions of each parent or listener follow its name.
-    fn conditions(&self, object: &str) -> String {
+    fn summarize_conditions_of(&self, object: &str) -> String {
         let status = &self.object(object)["status"];
         let mut parts = Vec::new();
         if status["conditions"].is_array() {
-            parts.push(summarize(&status["conditions"]));
+            parts.push(summarize_conditions(&status["conditions"]));
         }
         for (list, reference) in [("parents", "parentRef"), ("ancestors", "ancestorRef")] {
-            for entry in elements(&status[list]) {
-                let name = text(&entry[reference]["name"]);
-                parts.push(format!("{name}: {}", summarize(&entry["conditions"])));
+            for entry in json_array_items(&status[list]) {
+                let name = json_to_text(&entry[reference]["name"]);
+                parts.push(format!("{name}: {}", summarize_conditions(&entry["conditions"])));
             }
         }
-        for listener in elements(&status["listeners"]) {
-            let kinds = elements(&listener["supportedKinds"]);
-            let kinds: Vec<_> = kinds.iter().map(|kind| text(&kind["kind"])).collect();
-            let (name, routes) = (text(&listener["name"]), &listener["attachedRoutes"]);
-            let conditions = summarize(&listener["conditions"]);
+        for listener in json_array_items(&status["listeners"]) {
+            let kinds = json_array_items(&listener["supportedKinds"]);
+            let kinds: Vec<_> = kinds.iter().map(|kind| json_to_text(&kind["kind"])).collect();
+            let (name, routes) = (json_to_text(&listener["name"]), &listener["attachedRoutes"]);
+            let conditions = summarize_conditions(&listener["conditions"]);
             parts.push(format!("{name}: {conditions} [{}] {routes}", kinds.join(" ")));
         }
         parts.join("; ")
@@ -216,34 +220,34 @@ impl Cluster {
 
     /// Returns the upstream, redirect or status for a request such as `GET a.test/x?y=1 version:two`. `listener` has the form
     /// `NAMESPACE_GATEWAY_PORT`.
-    fn send(&self, listener: &str, request: &str) -> String {
+    fn simulate_request(&self, listener: &str, request: &str) -> String {
         self.route_for(listener, request)
             .as_ref()
-            .map_or("404".to_owned(), outcome)
+            .map_or("404".to_owned(), summarize_route_action)
     }
 
     /// Returns the route that matches `request`. Scheme conditions apply only if the request contains `scheme:SCHEME`.
     fn route_for(&self, listener: &str, request: &str) -> Option<Value> {
         let request = Request::parse(request);
-        let routes = elements(&self.config_document["routes"]);
+        let routes = json_array_items(&self.config_document["routes"]);
         let mut ranked = Vec::new();
         for (index, route) in routes.iter().enumerate() {
-            if !elements(&route["listeners"])
+            if !json_array_items(&route["listeners"])
                 .iter()
-                .any(|name| text(name) == listener)
+                .any(|name| json_to_text(name) == listener)
             {
                 continue;
             }
-            let hosts = elements(&route["hosts"]);
-            let mut hosts: Vec<_> = hosts.iter().map(text).collect();
+            let hosts = json_array_items(&route["hosts"]);
+            let mut hosts: Vec<_> = hosts.iter().map(json_to_text).collect();
             if hosts.is_empty() {
                 hosts.push("*".to_owned());
             }
             let Some(host) = hosts.iter().filter_map(|host| request.host_rank(host)).max() else {
                 continue;
             };
-            for one in elements(&route["matches"]) {
-                if let Some(rank) = request.rank(&one) {
+            for one in json_array_items(&route["matches"]) {
+                if let Some(rank) = request.match_rank(&one) {
                     let priority = one["priority"].as_u64().unwrap_or(0);
                     ranked.push(((priority, host, rank, Reverse(index)), route));
                 }
@@ -304,7 +308,7 @@ impl Request {
         }
     }
 
-    fn rank(&self, one: &Value) -> Option<MatchRank> {
+    fn match_rank(&self, one: &Value) -> Option<MatchRank> {
         let scheme = self
             .headers
             .iter()
@@ -312,8 +316,8 @@ impl Request {
             .map(|(_, scheme)| scheme);
         let has_scheme = scheme
             .zip(one.get("scheme"))
-            .map(|(own, wanted)| *own == text(wanted));
-        let path = |key: &str| one.get(key).map(text);
+            .map(|(own, wanted)| *own == json_to_text(wanted));
+        let path = |key: &str| one.get(key).map(json_to_text);
         let path = if let Some(exact) = path("path") {
             (exact == self.path).then_some((2, 0))
         } else if let Some(pattern) = path("path_regex") {
@@ -328,8 +332,9 @@ impl Request {
             rest.filter(|rest| rest.is_empty() || rest.starts_with('/'))
                 .map(|_| (0, prefix.len()))
         }?;
-        let methods = elements(&one["methods"]);
-        let has_method = methods.is_empty() || methods.iter().any(|method| text(method) == self.method);
+        let methods = json_array_items(&one["methods"]);
+        let has_method =
+            methods.is_empty() || methods.iter().any(|method| json_to_text(method) == self.method);
         let all_met = |conditions: &Value, values: &[(String, String)], ignores_case: bool| {
             let conditions = conditions.as_object().cloned().unwrap_or_default();
             let is_met = |(name, condition): (&String, &Value)| {
@@ -337,8 +342,10 @@ impl Request {
                     |known: &str| known == name || ignores_case && known.eq_ignore_ascii_case(name);
                 let value = values.iter().find(|(known, _)| is_named(known));
                 value.is_some_and(|(_, value)| match condition.get("regex") {
-                    Some(regex) => Pattern::try_new(&text(regex)).unwrap().matches(value.as_bytes()),
-                    None => text(condition) == *value,
+                    Some(regex) => Pattern::try_new(&json_to_text(regex))
+                        .unwrap()
+                        .matches(value.as_bytes()),
+                    None => json_to_text(condition) == *value,
                 })
             };
             conditions.iter().all(is_met).then_some(conditions.len())
@@ -356,38 +363,48 @@ impl Request {
 }
 
 /// Summarizes the action of a route: its upstreams, redirect or response status.
-fn outcome(route: &Value) -> String {
+fn summarize_route_action(route: &Value) -> String {
     if let Some(name) = route.get("upstream") {
-        return text(name);
+        return json_to_text(name);
     }
     if let Some(redirect) = route.get("redirect") {
         return redirect.to_string();
     }
     let part = |part: &Value| {
-        let to = part.get("name").or(part.get("status")).map(text);
+        let to = part.get("name").or(part.get("status")).map(json_to_text);
         format!("{}*{}", part["weight"], to.unwrap())
     };
-    match elements(&route["upstreams"]).iter().map(part).collect::<Vec<_>>() {
-        parts if parts.is_empty() => text(&route["respond"]["status"]),
+    match json_array_items(&route["upstreams"])
+        .iter()
+        .map(part)
+        .collect::<Vec<_>>()
+    {
+        parts if parts.is_empty() => json_to_text(&route["respond"]["status"]),
         parts => parts.join(" "),
     }
 }
 
-fn summarize(conditions: &Value) -> String {
+fn summarize_conditions(conditions: &Value) -> String {
     let condition = |condition: &Value| {
-        let (name, reason) = (text(&condition["type"]), text(&condition["reason"]));
+        let (name, reason) = (
+            json_to_text(&condition["type"]),
+            json_to_text(&condition["reason"]),
+        );
         match (condition["status"] == "True", name == reason) {
             (true, true) => name,
             (true, false) => format!("{name}({reason})"),
             (false, _) => format!("{name}={reason}"),
         }
     };
-    let conditions = elements(conditions).iter().map(condition).collect::<Vec<_>>();
+    let conditions = json_array_items(conditions)
+        .iter()
+        .map(condition)
+        .collect::<Vec<_>>();
     conditions.join(" ").replace(" Conflicted=NoConflicts", "")
 }
 
 /// Returns the elements of a list. A single value counts as a list of one, and `null` as an empty list.
-fn elements(value: &Value) -> Vec<Value> {
+fn json_array_items(value: &Value) -> Vec<Value> {
     match value {
         Value::Null => Vec::new(),
         Value::Array(elements) => elements.clone(),
@@ -395,7 +412,7 @@ fn elements(value: &Value) -> Vec<Value> {
     }
 }
 
-fn text(value: &Value) -> String {
+fn json_to_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
@@ -405,7 +422,7 @@ fn kind_of(name: &str) -> Kind {
 }
 
 /// Returns a self-signed certificate for `names` and its key, as PEM.
-fn certificate(names: &[&str]) -> (String, String) {
+fn generate_cert_and_key(names: &[&str]) -> (String, String) {
     let key = KeyPair::generate().unwrap();
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let cert = CertificateParams::new(names).unwrap().self_signed(&key).unwrap();
@@ -416,21 +433,31 @@ fn certificate(names: &[&str]) -> (String, String) {
 struct ConformanceCase {
     /// The name of the test in the conformance suite.
     name: &'static str,
-    objects: &'static str,
-    conditions: &'static [(&'static str, &'static str)],
+    objects_yaml: &'static str,
+    expected_conditions: &'static [(&'static str, &'static str)],
     /// Pairs of `LISTENER REQUEST` and the expected result.
-    requests: &'static [(&'static str, &'static str)],
+    expected_request_outcomes: &'static [(&'static str, &'static str)],
 }
 
-fn check(cases: &[ConformanceCase]) {
+fn assert_conformance_cases(cases: &[ConformanceCase]) {
     for case in cases {
-        let cluster = Cluster::new(case.objects);
-        for (object, expected) in case.conditions {
-            assert_eq!(cluster.conditions(object), *expected, "{}: {object}", case.name);
+        let cluster = Cluster::new(case.objects_yaml);
+        for (object, expected) in case.expected_conditions {
+            assert_eq!(
+                cluster.summarize_conditions_of(object),
+                *expected,
+                "{}: {object}",
+                case.name
+            );
         }
-        for (line, answer) in case.requests {
+        for (line, answer) in case.expected_request_outcomes {
             let (listener, request) = line.split_once(' ').unwrap();
-            assert_eq!(cluster.send(listener, request), *answer, "{}: {line}", case.name);
+            assert_eq!(
+                cluster.simulate_request(listener, request),
+                *answer,
+                "{}: {line}",
+                case.name
+            );
         }
         assert_valid_config(&cluster, case.name);
     }
@@ -446,8 +473,8 @@ fn assert_valid_config(cluster: &Cluster, context: &str) {
 /// `WEIR_WRITE_REFERENCE` is set.
 pub(crate) fn assert_docs_table(source: &str, table: &str) {
     /// Several tests rewrite the page.
-    static PAGE: std::sync::Mutex<()> = std::sync::Mutex::new(());
-    let _guard = PAGE.lock();
+    static DOCS_PAGE_LOCK: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    let _guard = DOCS_PAGE_LOCK.lock();
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/from-ingress-nginx.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let (begin, end) = (

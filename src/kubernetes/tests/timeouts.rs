@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Cluster;
-use super::ingress::nginx::single_ingress;
+use super::ingress::nginx::single_ingress_cluster;
 
 const NO_TIMEOUT: u64 = u64::MAX;
 
@@ -42,7 +42,7 @@ fn timeout_seconds(cluster: &Cluster) -> [u64; 2] {
     .map(|time| seconds(time).min(total))
 }
 
-fn with_route(kind: &str, rule: &str, service_annotations: &str) -> Cluster {
+fn cluster_with_route(kind: &str, rule: &str, service_annotations: &str) -> Cluster {
     Cluster::new(&format!(
         "- {{kind: Service, name: slow, annotations: {{{service_annotations}}}, spec: {{ports: [{{port: 80}}]}}}}
 - {{kind: {kind}, name: a, spec: {{parentRefs: [{{name: same}}], rules: [{{{rule} backendRefs: [{{name: slow, port: 80}}]}}]}}}}"
@@ -66,14 +66,17 @@ fn the_timeouts_of_an_http_route_override_the_defaults() {
         ("request: 10m, backendRequest: 0s", [600, 600]),
         ("request: 0s, backendRequest: 2m", [120, 120]),
     ] {
-        let cluster = with_route("HTTPRoute", &format!("timeouts: {{{timeouts}}},"), "");
+        let cluster = cluster_with_route("HTTPRoute", &format!("timeouts: {{{timeouts}}},"), "");
         assert_eq!(timeout_seconds(&cluster), expected, "{timeouts}");
     }
 }
 
 #[test]
 fn a_grpc_route_has_no_default_timeout() {
-    assert_eq!(timeout_seconds(&with_route("GRPCRoute", "", "")), [NO_TIMEOUT; 2]);
+    assert_eq!(
+        timeout_seconds(&cluster_with_route("GRPCRoute", "", "")),
+        [NO_TIMEOUT; 2]
+    );
 }
 
 #[test]
@@ -93,7 +96,7 @@ fn the_timeouts_of_a_kong_service_apply_to_every_route() {
             ),
         ] {
             assert_eq!(
-                timeout_seconds(&with_route(kind, rule, annotations)),
+                timeout_seconds(&cluster_with_route(kind, rule, annotations)),
                 [expected; 2],
                 "{kind} {rule} {annotations}"
             );
@@ -110,7 +113,7 @@ fn the_timeouts_of_ingress_nginx_override_the_defaults() {
         ("proxy-send-timeout: '600', proxy-read-timeout: '5'", 5),
     ] {
         assert_eq!(
-            timeout_seconds(&single_ingress(annotations).0),
+            timeout_seconds(&single_ingress_cluster(annotations).0),
             [expected; 2],
             "{annotations}"
         );

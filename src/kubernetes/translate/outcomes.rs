@@ -10,9 +10,9 @@ use crate::resources::{Kind, ObjectKey};
 use crate::route_model::Route;
 use crate::route_table::RouteTable;
 
-const CLOSED_BY_POLICY: &str =
+const POLICY_FAIL_CLOSED_MESSAGE: &str =
     "a LimitPolicy of this route has a `deny` list that cannot be enforced; see that policy";
-const CLOSED_BY_PLUGIN: &str =
+const PLUGIN_FAIL_CLOSED_MESSAGE: &str =
     "a Kong plugin of this route or of its Service rejects its requests; see that plugin";
 
 /// The outcome of each object's proxy routes.
@@ -21,9 +21,9 @@ pub(crate) struct RouteOutcomes(BTreeMap<ObjectKey, RouteOutcome>);
 
 #[derive(Default)]
 pub(crate) struct RouteOutcome {
-    pub(crate) has_routes: bool,
+    pub(crate) has_proxy_routes: bool,
     /// Whether any of the object's proxy routes responds with a server error.
-    pub(crate) has_errors: bool,
+    pub(crate) responds_with_server_error: bool,
     /// The causes of those server errors that no Event of the object reports.
     pub(crate) error_causes: BTreeSet<String>,
     /// Whether the object has a valid rule that a listener accepts.
@@ -41,7 +41,7 @@ impl RouteOutcomes {
     ) -> Self {
         let mut outcomes = BTreeMap::<_, RouteOutcome>::new();
         for (index, (route, parents)) in routes.iter().zip(attachments).enumerate() {
-            let is_attached = parents.iter().any(|parent| parent.listeners.is_ok());
+            let is_attached = parents.iter().any(|parent| parent.listener_indexes.is_ok());
             let mut omitted = table.omitted_rules.range((index, 0)..(index + 1, 0));
             let fits = omitted.next().is_none();
             let outcome = outcomes.entry(route.key()).or_default();
@@ -59,19 +59,19 @@ impl RouteOutcomes {
             let rejection = rejected.get(&(route, rule));
             let (route, rule) = (&routes[route], &routes[route].rules[rule]);
             let outcome = outcomes.entry(route.key()).or_default();
-            outcome.has_routes = true;
+            outcome.has_proxy_routes = true;
             if !fails {
                 continue;
             }
-            outcome.has_errors = true;
+            outcome.responds_with_server_error = true;
             let cause = if let Some(problem) = &rule.problem {
                 Some(problem.message.clone())
             } else if rejection.is_some() {
                 rejection.cloned()
-            } else if effects.closes_route(one) {
-                Some(CLOSED_BY_POLICY.to_owned())
+            } else if effects.fails_route_closed(one) {
+                Some(POLICY_FAIL_CLOSED_MESSAGE.to_owned())
             } else if !rule.action.is_server_error() {
-                Some(CLOSED_BY_PLUGIN.to_owned())
+                Some(PLUGIN_FAIL_CLOSED_MESSAGE.to_owned())
             } else if let Some(problem) = &route.unresolved_ref {
                 Some(problem.message.clone())
             } else {

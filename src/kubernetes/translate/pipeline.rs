@@ -7,7 +7,7 @@ use weir_config::document::Item;
 use weir_config::{Config, Origin};
 
 use super::outcomes::RouteOutcomes;
-use crate::backend::{Resolver, TlsPolicies};
+use crate::backend::{BackendResolver, TlsPolicies};
 use crate::document::put_all;
 use crate::gateway_api::{
     Gateway, INGRESS_GATEWAY, Listener, attachment, class_status, gateway_statuses, gateways, route_status,
@@ -17,11 +17,13 @@ use crate::ingress::{self, Ingresses};
 use crate::kong;
 use crate::limit_policy::LimitPolicies;
 use crate::options::Options;
-use crate::report::{Diagnostics, Event, Status, StatusCollector, Unenforced, UnenforcedSet};
-use crate::resources::{CertificateLoader, Grants, Kind, Name, Objects, origin_key, unsupported};
+use crate::report::{
+    Diagnostics, Event, StatusCollector, StatusUpdate, UnenforcedMessages, UnenforcedObject,
+};
+use crate::resources::{CertificateLoader, Kind, Name, Objects, ReferenceGrants, origin_key, unsupported};
 use crate::route_model::Route;
 use crate::route_table::{self, ProxyRoute};
-use crate::validation::{Rejection, dry_run, repair, rule_names};
+use crate::validation::{RejectedConfigEntry, dry_run, repair, rule_names};
 
 /// The result of the translation.
 #[derive(Clone, Debug, Default)]
@@ -30,17 +32,17 @@ pub struct Translation {
     /// could not be attributed to any element; `notes` then has the reason.
     pub configuration: Option<Config>,
     /// Limits and access rules that are not enforced as written.
-    pub unenforced: Vec<Unenforced>,
+    pub unenforced_objects: Vec<UnenforcedObject>,
     /// The desired statuses that differ from the current ones.
-    pub statuses: Vec<Status>,
+    pub statuses: Vec<StatusUpdate>,
     /// The desired Services of the Gateways. Other Services with the same labels must be deleted.
-    pub services: Vec<Value>,
+    pub gateway_services: Vec<Value>,
     /// The Events to record.
     pub events: Vec<Event>,
     /// One line for each input that could not be processed.
     pub notes: Vec<String>,
     /// The settings from the ConfigMap of ingress-nginx, which still apply if it is deleted.
-    pub nginx_settings: Option<String>,
+    pub nginx_settings_backup: Option<String>,
 }
 
 /// Translates `objects`. The result depends only on the arguments.
@@ -73,7 +75,7 @@ fn run_pipeline(
 ) -> Translation {
     let mut diagnostics = Diagnostics::default();
     let mut notes = Vec::new();
-    let grants = Grants::read(objects, &mut notes);
+    let grants = ReferenceGrants::read(objects, &mut notes);
     let keychain = CertificateLoader {
         objects,
         grants: &grants,
@@ -81,34 +83,34 @@ fn run_pipeline(
 
     let ingresses = Ingresses::read(objects, options, &mut diagnostics, &mut notes);
     let shared = Name::new(&*options.namespace, INGRESS_GATEWAY);
-    let classes = gateways::classes(objects, options, &mut notes);
-    let mut gateways = gateways::read(keychain, &classes, &mut notes);
+    let classes = gateways::managed_gateway_classes(objects, options, &mut notes);
+    let mut gateways = gateways::read_gateways(keychain, &classes, &mut notes);
     // DNS points to the address of their Service, which therefore outlives the last Ingress.
-    let service = objects.get(Kind::Service, &services::ingress_service(options));
+    let service = objects.get(Kind::Service, &services::ingress_service_name(options));
     if !ingresses.is_empty() || service.is_some() {
         let certificates =
             ingresses.certificates(keychain, options.default_certificate.as_ref(), &mut diagnostics);
-        let gateway = Gateway::for_ingresses(&shared, certificates, ingresses.has_passthrough());
+        let gateway = Gateway::for_ingresses(&shared, certificates, ingresses.has_tls_passthrough());
         gateways.push(gateway);
     }
     let entrances = services::service_states(&gateways, objects, options);
     services::report_blocked_ports(&gateways, &entrances, options, &mut diagnostics.unenforced);
     let policies = TlsPolicies::read(keychain, &mut notes);
 
-    let backends = Resolver {
+    let backends = BackendResolver {
         keychain,
         tls_policies: &policies,
         allows_external_names: options.allows_external_names,
         expects_tls: false,
         ignores_protocol_hints: false,
     };
-    let mut routes = routes::read(objects, backends, &mut notes);
+    let mut routes = routes::read_routes(objects, backends, &mut notes);
     let mut limits = LimitPolicies::read(objects, &mut notes);
     let (ingress_routes, advice) = ingresses.routes(backends, (&shared, &limits), &mut diagnostics);
     routes.extend(ingress_routes);
     let mut attachments = attachment::attach_routes(&routes, &gateways, objects);
     if options.has_exclusive_hosts {
-        tenancy::reserve_hosts(&mut routes, (&gateways, &attachments), options);
+        tenancy::enforce_host_ownership(&mut routes, (&gateways, &attachments), options);
         attachments = attachment::attach_routes(&routes, &gateways, objects);
     }
     // Also for a route that no listener accepts: an annotation may be the reason.
@@ -117,10 +119,10 @@ fn run_pipeline(
         diagnostics.warnings.extend(route.annotation_warnings());
     }
     let served = routes.iter_mut().zip(&attachments);
-    let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.listeners.is_ok()));
+    let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.listener_indexes.is_ok()));
     let served = served.map(|(route, _)| route);
     let mut kong_config = kong::translate(objects, &grants, served, options, &mut notes);
-    notes.extend(kong_config.error.clone());
+    notes.extend(kong_config.conversion_error.clone());
     diagnostics.warnings.append(&mut kong_config.warnings);
     diagnostics.unenforced.extend(kong_config.unenforced.drain(..));
     let policies_of = |gateway: &Name, listener: &Listener| limits.for_listener(gateway, listener);
@@ -131,27 +133,27 @@ fn run_pipeline(
             "some of its ports are not served: the maximum number of listeners or routes has been reached";
         diagnostics.warn((Kind::Gateway, gateway.clone()), message);
     }
-    let restricted = ingresses.restricted_names();
-    let exposed = table.close_exposed_paths(&routes, &restricted);
-    let mut common = options.sync_config();
+    let restricted = ingresses.names_restricting_access();
+    let exposed = table.fail_exposed_paths_closed(&routes, &restricted);
+    let mut common = options.config_for_rule_validation();
     let sections = &kong_config.global_sections;
     for (key, item) in sections.iter().filter(|(key, _)| *key != "all_routes") {
         common.put(*key, item.clone());
     }
-    let requires_auth = |route: &ProxyRoute<'_>| kong_config.requires_auth(route.plugin_set);
-    let (mut rules, effects) = limits.rules(&table, &routes, &common, &requires_auth);
+    let requires_auth = |route: &ProxyRoute<'_>| kong_config.requires_auth(route.plugin_set_index);
+    let (mut rules, effects) = limits.build_rate_limit_rules(&table, &routes, &common, &requires_auth);
     limits.report_problems(&effects, &mut diagnostics.unenforced);
-    let mut others = kong_config.to_rules(&table.names_by_plugin_set());
-    others.extend(ingresses.limits(&table.names_by_ingress(&routes), options));
+    let mut others = kong_config.to_rate_limit_rules(&table.route_names_by_plugin_set());
+    others.extend(ingresses.rate_limit_rules(&table.route_names_by_ingress(&routes), options));
     rules.extend(dry_run::salvage_rules(others, &common, |origin, problem| {
         report_rule_problem(origin, problem, &mut diagnostics);
     }));
     let rules = rule_names::make_unique(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
-        let mut document = table.to_document(
+        let mut document = table.to_config_document(
             &gateways,
             &kong_config,
-            |route| effects.closes_route(route),
+            |route| effects.fails_route_closed(route),
             options,
         );
         let all_routes = sections.iter().filter(|(key, _)| *key == "all_routes");
@@ -160,9 +162,10 @@ fn run_pipeline(
         document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
         document
     };
-    let mut validated = repair::validate(&assemble, &options.reserved_names, options.has_system_roots);
+    let mut validated =
+        repair::validate_and_repair(&assemble, &options.reserved_names, options.has_system_roots);
     if let Ok(config) = &mut validated.config {
-        config.counter_names = table.counter_names();
+        config.counter_names = table.rate_limit_counter_names();
     }
     if let Some(source) = source {
         *source = validated.repaired_document.unwrap_or_else(assemble);
@@ -173,7 +176,7 @@ fn run_pipeline(
         *outcomes = RouteOutcomes::new((&routes, &attachments), &table, (&effects, &rejected), config);
     }
     for (route, rule) in table.omitted_rules {
-        routes[route].rules[rule].omit();
+        routes[route].rules[rule].omit_over_capacity();
     }
     for ((route, rule), message) in rejected {
         routes[route].rules[rule].reject(unsupported(message));
@@ -191,7 +194,7 @@ fn run_pipeline(
             collector.extend(ingresses.statuses(entrance));
             continue;
         }
-        let attached = attachment::route_counts(index, gateway, &routes, &attachments);
+        let attached = attachment::route_counts_by_listener(index, gateway, &routes, &attachments);
         collector.extend(gateway_statuses(gateway, entrance, &attached, options));
     }
     for (route, parents) in routes.iter().zip(&attachments) {
@@ -205,27 +208,27 @@ fn run_pipeline(
     collector.extend(policies.statuses(&routes, &attachments, &gateways, options));
     collector.extend(limits.statuses((&effects, &diagnostics.unenforced), &gateways, objects, options));
     let kong_problems = &kong_config.object_problems;
-    let kong_statuses = kong::statuses(kong_problems, &diagnostics.unenforced, objects, options);
+    let kong_statuses = kong::build_status_updates(kong_problems, &diagnostics.unenforced, objects, options);
     collector.extend(kong_statuses);
     // After the statuses: a missing target does not affect the conditions of the other targets.
-    limits.report_targets(objects, &mut diagnostics.unenforced);
-    collector.add_advisories(ingresses.advice().chain(advice));
-    let nginx_settings = ingress::nginx_settings(objects, options);
+    limits.report_invalid_targets(objects, &mut diagnostics.unenforced);
+    collector.add_advisories(ingresses.advisory_messages().chain(advice));
+    let nginx_settings = ingress::settings_backup_json(objects, options);
     let mut services = Vec::new();
     for (gateway, entrance) in gateways.iter().zip(&entrances) {
         let is_shared = *gateway.object.name == shared;
         let settings = nginx_settings.as_deref().filter(|_| is_shared);
-        services.extend(services::service(gateway, entrance, settings, options));
+        services.extend(services::desired_service(gateway, entrance, settings, options));
         let ignored = services::ignored_metadata_warning(gateway, options);
         diagnostics.warnings.extend(ignored);
     }
     let (statuses, events) = collector.finish(diagnostics.warnings);
     Translation {
         configuration: configuration.ok(),
-        unenforced: diagnostics.unenforced.into_list(),
+        unenforced_objects: diagnostics.unenforced.into_list(),
         statuses: if options.is_trial { Vec::new() } else { statuses },
-        services,
-        nginx_settings,
+        gateway_services: services,
+        nginx_settings_backup: nginx_settings,
         events,
         notes,
     }
@@ -243,7 +246,7 @@ fn report_rule_problem(origin: &Origin, problem: String, diagnostics: &mut Diagn
 
 /// Reports `rejections` to their objects. Those of routes are returned instead, by the indexes of the route and its rule.
 fn report_rejections(
-    rejections: Vec<Rejection>,
+    rejections: Vec<RejectedConfigEntry>,
     routes: &[ProxyRoute<'_>],
     diagnostics: &mut Diagnostics,
 ) -> BTreeMap<(usize, usize), String> {
@@ -267,7 +270,7 @@ fn report_rejections(
 fn report_restricted_paths(
     routes: &[Route<'_>],
     restricted: &BTreeSet<&Name>,
-    unenforced: &mut UnenforcedSet,
+    unenforced: &mut UnenforcedMessages,
 ) {
     let is_restricted = |route: &&Route<'_>| route.kind == Kind::Ingress && restricted.contains(route.name);
     for route in routes.iter().filter(is_restricted) {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use weir_config::document::Item;
 use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Origin, PathStep};
 
-use super::salvage::{root_causes, salvage};
+use super::salvage::{root_causes, salvage_rule};
 use crate::document::section_of;
 
 /// The maximum number of repair passes over the rules of one object. Rules that are still invalid afterwards are dropped.
@@ -22,8 +22,8 @@ pub(crate) const STUB_UPSTREAM: &str = "judged";
 pub(crate) const STUB_ROUTES: [&str; 2] = ["open", "guarded"];
 
 /// Validates `routes`, which have neither name nor hosts. Returns the error message of each, or `None` if it is valid.
-pub(crate) fn problems(routes: &[Item]) -> Vec<Option<String>> {
-    find_problems(routes, &resolve_routes)
+pub(crate) fn find_route_errors(routes: &[Item]) -> Vec<Option<String>> {
+    find_problems(routes, &config_from_routes)
 }
 
 /// The enforceable part of one rule.
@@ -32,13 +32,13 @@ pub(crate) struct CheckedRule {
     pub(crate) rule: Option<Item>,
     pub(crate) problems: Vec<String>,
     /// Whether the rule's routes must reject all requests.
-    pub(crate) closes_routes: bool,
+    pub(crate) fails_routes_closed: bool,
 }
 
 /// Reduces the rules of each of `groups` to their valid parts. The rules apply to [`STUB_ROUTES`], and `common` has the other sections
 /// of the configuration.
 pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<CheckedRule>> {
-    let problems = find_problems(&groups, &|groups| resolve_rules(groups, common));
+    let problems = find_problems(&groups, &|groups| config_from_rules(groups, common));
     let checked = groups.into_iter().zip(problems).map(|(rules, problem)| {
         let unchanged = |rule| CheckedRule {
             rule: Some(rule),
@@ -46,18 +46,18 @@ pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<CheckedRul
         };
         let mut rules: Vec<_> = rules.into_iter().map(unchanged).collect();
         if problem.is_some() {
-            repair(&mut rules, common);
+            repair_rules(&mut rules, common);
         }
         rules
     });
     checked.collect()
 }
 
-fn repair(rules: &mut [CheckedRule], common: &Item) {
+fn repair_rules(rules: &mut [CheckedRule], common: &Item) {
     for pass in 0.. {
         let mut remaining: Vec<_> = rules.iter_mut().filter(|one| one.rule.is_some()).collect();
         let group = remaining.iter().filter_map(|one| one.rule.clone()).collect();
-        let Err(errors) = resolve_rules(&[group], common) else {
+        let Err(errors) = config_from_rules(&[group], common) else {
             return;
         };
         let mut by_rule = BTreeMap::<usize, Vec<_>>::new();
@@ -77,9 +77,9 @@ fn repair(rules: &mut [CheckedRule], common: &Item) {
             let checked = &mut *remaining[index];
             let Some(rule) = checked.rule.take() else { continue };
             let (paths, errors): (Vec<_>, Vec<_>) = errors.into_iter().unzip();
-            let salvaged = salvage(&rule, &paths);
+            let salvaged = salvage_rule(&rule, &paths);
             checked.rule = salvaged.rule;
-            checked.closes_routes |= salvaged.closes_routes;
+            checked.fails_routes_closed |= salvaged.fails_routes_closed;
             checked.problems.extend(errors.into_iter().map(error_message));
         }
     }
@@ -119,7 +119,7 @@ pub(crate) fn salvage_rules(
 
 /// Describes the effect of a rule's problems on its enforcement.
 pub(crate) fn describe_effect(checked: &CheckedRule) -> &'static str {
-    match (checked.closes_routes, &checked.rule) {
+    match (checked.fails_routes_closed, &checked.rule) {
         (true, _) => "`deny` cannot be enforced, so requests are rejected with 503",
         (false, None) => "the rule is not enforced",
         (false, Some(_)) => "the rest of the rule is enforced",
@@ -131,13 +131,13 @@ type Validator<'r, T> = &'r dyn Fn(&[T]) -> Result<Config, ConfigErrors>;
 fn find_problems<T>(parts: &[T], read: Validator<'_, T>) -> Vec<Option<String>> {
     let mut problems = vec![None; parts.len()];
     for (parts, problems) in parts.chunks(BATCH_SIZE).zip(problems.chunks_mut(BATCH_SIZE)) {
-        bisect(parts, problems, read);
+        bisect_for_problems(parts, problems, read);
     }
     problems
 }
 
 /// Finds the invalid `parts` by bisection, so that a valid half of any size is validated only once.
-fn bisect<T>(parts: &[T], problems: &mut [Option<String>], read: Validator<'_, T>) {
+fn bisect_for_problems<T>(parts: &[T], problems: &mut [Option<String>], read: Validator<'_, T>) {
     let Err(errors) = read(parts) else { return };
     if let [problem] = problems {
         *problem = Some(errors.as_slice().first().map(error_message).unwrap_or_default());
@@ -145,11 +145,11 @@ fn bisect<T>(parts: &[T], problems: &mut [Option<String>], read: Validator<'_, T
     }
     let middle = parts.len() / 2;
     let (first, second) = problems.split_at_mut(middle);
-    bisect(&parts[..middle], first, read);
-    bisect(&parts[middle..], second, read);
+    bisect_for_problems(&parts[..middle], first, read);
+    bisect_for_problems(&parts[middle..], second, read);
 }
 
-fn resolve_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigErrors> {
+fn config_from_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigErrors> {
     let origin = Origin::Nowhere;
     let mut document = common.clone();
     let routes = STUB_ROUTES.map(|name| {
@@ -159,12 +159,12 @@ fn resolve_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigEr
         route.set("auth", if name == "guarded" { "on" } else { "off" });
         route
     });
-    put_routes(&mut document, routes);
+    set_document_routes(&mut document, routes);
     document.put("rules", Item::list(&origin, groups.iter().flatten().cloned()));
-    resolve(document)
+    resolve_config(document)
 }
 
-fn resolve_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
+fn config_from_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
     let origin = Origin::Nowhere;
     let named = routes.iter().enumerate().map(|(index, route)| {
         let mut route = route.clone();
@@ -174,19 +174,19 @@ fn resolve_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
         route
     });
     let mut document = Item::section(&origin);
-    put_routes(&mut document, named);
-    resolve(document)
+    set_document_routes(&mut document, named);
+    resolve_config(document)
 }
 
 /// Adds `routes` to `document`, with the [`STUB_UPSTREAM`] that they forward to.
-fn put_routes(document: &mut Item, routes: impl IntoIterator<Item = Item>) {
+fn set_document_routes(document: &mut Item, routes: impl IntoIterator<Item = Item>) {
     let mut upstream = section_of(&Origin::Nowhere, &[("name", &STUB_UPSTREAM)]);
     upstream.put("targets", Item::texts(&Origin::Nowhere, ["http://127.0.0.1:1"]));
     document.put("upstreams", Item::list(&Origin::Nowhere, [upstream]));
     document.put("routes", Item::list(&Origin::Nowhere, routes));
 }
 
-fn resolve(document: Item) -> Result<Config, ConfigErrors> {
+fn resolve_config(document: Item) -> Result<Config, ConfigErrors> {
     let surroundings = HostInfo {
         host_name: Some(STUB_UPSTREAM.to_owned()),
         ..HostInfo::default()

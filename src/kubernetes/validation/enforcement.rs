@@ -6,7 +6,7 @@ use weir_config::document::Item;
 use crate::document::{text_at, texts_at};
 
 /// Whether `ranges` are valid, and contain every IPv4 and IPv6 address.
-pub(crate) fn has_all_addresses<'t>(ranges: impl IntoIterator<Item = &'t str>) -> bool {
+pub(crate) fn covers_all_ip_addresses<'t>(ranges: impl IntoIterator<Item = &'t str>) -> bool {
     let address = |text: &str| text.parse::<std::net::IpAddr>().ok().map(IpNet::from);
     let parse = |text: &str| text.parse().ok().or_else(|| address(text));
     let networks: Option<Vec<IpNet>> = ranges.into_iter().map(parse).collect();
@@ -15,16 +15,17 @@ pub(crate) fn has_all_addresses<'t>(ranges: impl IntoIterator<Item = &'t str>) -
 }
 
 /// Whether an `ip_restriction` section can reject a client.
-pub(crate) fn restricts_addresses(section: &Item) -> bool {
-    section.get("deny").is_some() || !has_all_addresses(texts_at(section, "allow"))
+pub(crate) fn restricts_client_ips(section: &Item) -> bool {
+    section.get("deny").is_some() || !covers_all_ip_addresses(texts_at(section, "allow"))
 }
 
 /// Whether a rate limit rule can reject a request.
 pub(crate) fn is_enforcing(rule: &Item) -> bool {
-    !is_shadow(rule) && (rule.get("deny").is_some() || !has_all_addresses(texts_at(rule, "exempt")))
+    !is_shadow_rule(rule)
+        && (rule.get("deny").is_some() || !covers_all_ip_addresses(texts_at(rule, "exempt")))
 }
 
 /// Whether a rate limit rule is a dry run, which does not even enforce its `deny` list.
-pub(crate) fn is_shadow(rule: &Item) -> bool {
+pub(crate) fn is_shadow_rule(rule: &Item) -> bool {
     text_at(rule, "shadow") == Some("true")
 }

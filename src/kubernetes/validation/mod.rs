@@ -13,5 +13,5 @@ pub(crate) mod rule_names;
 mod salvage;
 
 pub(crate) use dry_run::error_message;
-pub(crate) use enforcement::{has_all_addresses, is_enforcing, restricts_addresses};
-pub(crate) use repair::{Rejection, closed_route, placeholder_route};
+pub(crate) use enforcement::{covers_all_ip_addresses, is_enforcing, restricts_client_ips};
+pub(crate) use repair::{RejectedConfigEntry, closed_route, placeholder_route};

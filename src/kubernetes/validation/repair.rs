@@ -11,13 +11,13 @@ use weir_config::document::Item;
 use weir_config::{Config, ConfigErrors, HostInfo, Origin, PathStep, maxima};
 
 use super::dry_run::error_message;
-use super::salvage::{root_causes, salvage, without_paths};
+use super::salvage::{root_causes, salvage_rule, without_settings_at};
 use crate::backend::service_key;
 use crate::document::{elements_at, section_of, texts_at};
-use crate::options::ReservedNames;
+use crate::options::ReservedConfigNames;
 
 /// The lists of a configuration. An error in one can cause errors in later ones, so they are repaired in this order.
-const REPAIR_ORDER: [&str; 6] = [
+const LIST_REPAIR_ORDER: [&str; 6] = [
     "listen",
     "consumer_groups",
     "consumers",
@@ -27,31 +27,31 @@ const REPAIR_ORDER: [&str; 6] = [
 ];
 
 /// The response status of a closed route, which rejects all requests.
-const CLOSED_STATUS: u16 = 503;
+const FAIL_CLOSED_STATUS: u16 = 503;
 
 /// A configuration element that was removed or changed because it is invalid.
 #[derive(Debug)]
-pub(crate) struct Rejection {
+pub(crate) struct RejectedConfigEntry {
     pub(crate) list_name: &'static str,
     pub(crate) name: String,
     pub(crate) origin: Origin,
     pub(crate) message: String,
 }
 
-/// The outcome of [`validate`].
+/// The outcome of [`validate_and_repair`].
 pub(crate) struct ValidationResult {
     /// The validated configuration. It is an error only if no single element is at fault.
     pub(crate) config: Result<Config, ConfigErrors>,
-    pub(crate) rejections: Vec<Rejection>,
+    pub(crate) rejections: Vec<RejectedConfigEntry>,
     /// The document that `config` was read from, if it needed repairs.
     pub(crate) repaired_document: Option<Item>,
 }
 
 /// Validates and repairs the document that `assemble` returns. `assemble` is called again if repairs are needed, which avoids a
 /// copy otherwise.
-pub(crate) fn validate(
+pub(crate) fn validate_and_repair(
     assemble: &dyn Fn() -> Item,
-    reserved: &ReservedNames,
+    reserved: &ReservedConfigNames,
     has_system_roots: bool,
 ) -> ValidationResult {
     let mut draft = DraftConfig::new(assemble());
@@ -62,7 +62,7 @@ pub(crate) fn validate(
         draft.remove_where("upstreams", needs_system_roots, message);
     }
     if draft.rejections.is_empty() {
-        if let Ok(config) = resolve(draft.document) {
+        if let Ok(config) = resolve_config(draft.document) {
             return ValidationResult {
                 config: Ok(config),
                 rejections: Vec::new(),
@@ -73,7 +73,7 @@ pub(crate) fn validate(
     }
     let config = loop {
         draft.remove_dangling_references();
-        match resolve(draft.document.clone()) {
+        match resolve_config(draft.document.clone()) {
             Err(errors) if draft.repair(&errors) => {}
             outcome => break outcome,
         }
@@ -85,7 +85,7 @@ pub(crate) fn validate(
     }
 }
 
-fn resolve(document: Item) -> Result<Config, ConfigErrors> {
+fn resolve_config(document: Item) -> Result<Config, ConfigErrors> {
     let surroundings = HostInfo {
         host_name: Some("kubernetes".to_owned()),
         services: true,
@@ -102,7 +102,7 @@ pub(crate) fn closed_route(route: &Item) -> Item {
             closed.put(key, value.clone());
         }
     }
-    let respond = section_of(route.origin(), &[("status", &CLOSED_STATUS)]);
+    let respond = section_of(route.origin(), &[("status", &FAIL_CLOSED_STATUS)]);
     closed.put("respond", respond);
     closed
 }
@@ -116,7 +116,7 @@ pub(crate) fn placeholder_route() -> Item {
 
 struct DraftConfig {
     document: Item,
-    rejections: Vec<Rejection>,
+    rejections: Vec<RejectedConfigEntry>,
 }
 
 impl DraftConfig {
@@ -127,16 +127,19 @@ impl DraftConfig {
         }
     }
 
-    fn list(&self, list: &str) -> &[Item] {
+    fn list_entries(&self, list: &str) -> &[Item] {
         elements_at(&self.document, list)
     }
 
-    fn names(&self, list: &str) -> BTreeSet<String> {
-        self.list(list).iter().map(|one| name(one).to_owned()).collect()
+    fn entry_names(&self, list: &str) -> BTreeSet<String> {
+        self.list_entries(list)
+            .iter()
+            .map(|one| name(one).to_owned())
+            .collect()
     }
 
     /// Replaces each element of `list` with the result of `edit`, which gets its index.
-    fn edit(&mut self, list: &str, mut edit: impl FnMut(usize, &Item) -> Option<Item>) {
+    fn filter_map_entries(&mut self, list: &str, mut edit: impl FnMut(usize, &Item) -> Option<Item>) {
         if let Some(old) = self.document.take(list) {
             let elements = old.elements().iter().enumerate();
             let retained = elements.filter_map(|(index, element)| edit(index, element));
@@ -144,10 +147,10 @@ impl DraftConfig {
         }
     }
 
-    fn reject(&mut self, list: &'static str, index: usize, message: String) {
-        if let Some(element) = self.list(list).get(index) {
+    fn reject_entry(&mut self, list: &'static str, index: usize, message: String) {
+        if let Some(element) = self.list_entries(list).get(index) {
             let (name, origin) = (name(element).to_owned(), element.origin().clone());
-            self.rejections.push(Rejection {
+            self.rejections.push(RejectedConfigEntry {
                 list_name: list,
                 name,
                 origin,
@@ -156,7 +159,7 @@ impl DraftConfig {
         }
     }
 
-    fn remove_reserved_names(&mut self, reserved: &ReservedNames) {
+    fn remove_reserved_names(&mut self, reserved: &ReservedConfigNames) {
         for (list, names) in reserved {
             let message =
                 format!("its generated name is already used under `{list}` in the configuration file");
@@ -165,14 +168,14 @@ impl DraftConfig {
     }
 
     fn remove_where(&mut self, list: &'static str, is_rejected: impl Fn(&Item) -> bool, message: &str) {
-        let elements = self.list(list).iter().enumerate();
+        let elements = self.list_entries(list).iter().enumerate();
         let rejected = elements.filter(|(_, element)| is_rejected(element));
         let rejected: BTreeSet<usize> = rejected.map(|(index, _)| index).collect();
         for index in &rejected {
-            self.reject(list, *index, message.to_owned());
+            self.reject_entry(list, *index, message.to_owned());
         }
         if !rejected.is_empty() {
-            self.edit(list, |index, element| {
+            self.filter_map_entries(list, |index, element| {
                 (!rejected.contains(&index)).then(|| element.clone())
             });
         }
@@ -180,21 +183,21 @@ impl DraftConfig {
 
     /// Repairs the first list that has `errors`. Returns false if nothing can be repaired.
     fn repair(&mut self, errors: &ConfigErrors) -> bool {
-        for list in REPAIR_ORDER {
+        for list in LIST_REPAIR_ORDER {
             let mut paths = BTreeMap::<usize, Vec<&[PathStep]>>::new();
             for (path, error) in root_causes(errors) {
-                let length = self.list(list).len();
+                let length = self.list_entries(list).len();
                 let (indexes, path) = match path {
                     [first, PathStep::Index(index), path @ ..] if first.is_key(list) => {
                         (*index..length.min(index + 1), path)
                     }
                     // An error of the list itself is an exceeded maximum, and the newest elements come last.
-                    [first, path @ ..] if first.is_key(list) => (excess_range(list, length), path),
+                    [first, path @ ..] if first.is_key(list) => (indexes_over_capacity(list, length), path),
                     _ => continue,
                 };
                 for index in indexes {
                     paths.entry(index).or_default().push(path);
-                    self.reject(list, index, error_message(error));
+                    self.reject_entry(list, index, error_message(error));
                 }
             }
             if !paths.is_empty() {
@@ -207,7 +210,7 @@ impl DraftConfig {
 
     fn repair_list(&mut self, list: &str, paths: &BTreeMap<usize, Vec<&[PathStep]>>) {
         let (mut routes, mut services) = (BTreeSet::new(), BTreeSet::new());
-        self.edit(list, |index, element| {
+        self.filter_map_entries(list, |index, element| {
             let Some(paths) = paths.get(&index) else {
                 return Some(element.clone());
             };
@@ -215,8 +218,8 @@ impl DraftConfig {
                 "listen" => repaired_listener(element, paths),
                 "routes" => repaired_route(element, paths),
                 "rules" => {
-                    let salvaged = salvage(element, paths);
-                    if salvaged.closes_routes {
+                    let salvaged = salvage_rule(element, paths);
+                    if salvaged.fails_routes_closed {
                         routes.extend(texts_at(element, "route").map(str::to_owned));
                         services.extend(texts_at(element, "upstream").map(|one| service_key(one).to_owned()));
                     }
@@ -226,7 +229,7 @@ impl DraftConfig {
             }
         });
         if !routes.is_empty() || !services.is_empty() {
-            self.edit("routes", |_, route| {
+            self.filter_map_entries("routes", |_, route| {
                 let closes = routes.contains(name(route))
                     || upstreams_of(route).any(|one| services.contains(service_key(one)));
                 let edit = if closes { closed_route } else { Item::clone };
@@ -237,15 +240,15 @@ impl DraftConfig {
 
     /// Closes routes whose upstream was removed, and removes routes and rules that no longer apply to anything.
     fn remove_dangling_references(&mut self) {
-        let (listeners, upstreams) = (self.names("listen"), self.names("upstreams"));
-        self.edit("routes", |_, route| {
+        let (listeners, upstreams) = (self.entry_names("listen"), self.entry_names("upstreams"));
+        self.filter_map_entries("routes", |_, route| {
             let route = retain_known_names(route, "listeners", &listeners)?;
             let is_complete = upstreams_of(&route).all(|one| upstreams.contains(one));
             Some(if is_complete { route } else { closed_route(&route) })
         });
-        let routes = self.names("routes");
+        let routes = self.entry_names("routes");
         let by_service: BTreeMap<_, _> = upstreams.iter().map(|one| (service_key(one), one)).collect();
-        self.edit("rules", |_, rule| {
+        self.filter_map_entries("rules", |_, rule| {
             let mut rule = retain_known_names(rule, "route", &routes)?;
             // A rule of a Service remains as long as any of its upstreams does.
             let removed = texts_at(&rule, "upstream").find(|one| !upstreams.contains(*one));
@@ -264,10 +267,10 @@ impl DraftConfig {
 }
 
 /// Returns the indexes of the elements to remove from a `list` that exceeds a maximum.
-fn excess_range(list: &str, length: usize) -> Range<usize> {
+fn indexes_over_capacity(list: &str, length: usize) -> Range<usize> {
     let maximum = match list {
-        "consumers" => maxima::CONSUMERS,
-        "rules" => maxima::RULES,
+        "consumers" => maxima::CONSUMERS_MAX,
+        "rules" => maxima::RULES_MAX,
         _ => length,
     };
     // If the exceeded maximum is not the list's length limit, each pass removes a few more elements.
@@ -286,7 +289,7 @@ fn repaired_listener(listener: &Item, paths: &[&[PathStep]]) -> Option<Item> {
         }
         _ => None,
     });
-    let rest = without_paths(listener, &certificates.collect::<Option<Vec<_>>>()?)?;
+    let rest = without_settings_at(listener, &certificates.collect::<Option<Vec<_>>>()?)?;
     rest.get("tls")?.get("certificates")?;
     Some(rest)
 }
@@ -347,7 +350,7 @@ mod tests {
     use super::*;
 
     /// Validates a document with one healthy listener, upstream, route and rule, plus `extra` elements.
-    fn validated(extra: &Value) -> (Value, Vec<String>) {
+    fn validate_with_extra_entries(extra: &Value) -> (Value, Vec<String>) {
         let mut document = json!({
             "listen": [{"name": "web", "address": "0.0.0.0:10000"}],
             "upstreams": [{"name": "good", "targets": ["service:a/good:80"]}],
@@ -362,7 +365,7 @@ mod tests {
                 .extend(elements.as_array().unwrap().clone());
         }
         let reserved = [("upstreams", ["of-file".to_owned()].into())].into();
-        let outcome = validate(&|| Item::of_json(&Origin::Nowhere, &document), &reserved, true);
+        let outcome = validate_and_repair(&|| Item::of_json(&Origin::Nowhere, &document), &reserved, true);
         outcome.config.unwrap();
         let repaired: Value = serde_saphyr::from_str(&outcome.repaired_document.unwrap().to_yaml()).unwrap();
         for list in ["listen", "upstreams", "routes", "rules"] {
@@ -377,7 +380,7 @@ mod tests {
 
     #[test]
     fn an_invalid_route_is_closed_or_else_removed_with_its_rules() {
-        let (document, rejected) = validated(&json!({
+        let (document, rejected) = validate_with_extra_entries(&json!({
             "routes": [
                 {"name": "action", "hosts": ["a.test"], "upstream": "good", "rewrite": {"path": "no slash"}},
                 {"name": "host", "hosts": ["not a host"], "upstream": "good"},
@@ -395,7 +398,7 @@ mod tests {
     #[test]
     fn an_invalid_or_reserved_upstream_closes_its_routes() {
         for (name, target) in [("bad", "service:a/b:0"), ("of-file", "service:a/b:80")] {
-            let (document, _) = validated(&json!({
+            let (document, _) = validate_with_extra_entries(&json!({
                 "upstreams": [{"name": name, "targets": [target]}],
                 "routes": [{"name": "a", "hosts": ["a.test"], "upstream": name}],
             }));
@@ -405,7 +408,7 @@ mod tests {
 
     #[test]
     fn an_invalid_listener_is_removed_with_its_routes_and_never_loses_tls() {
-        let (document, _) = validated(&json!({
+        let (document, _) = validate_with_extra_entries(&json!({
             "listen": [{"name": "tls", "address": "0.0.0.0:10001", "tls": {"certificates": [{"cert": "a"}]}}],
             "routes": [{"name": "a", "listeners": ["tls"], "upstream": "good"}],
         }));

@@ -6,7 +6,7 @@ use weir_config::document::Item;
 
 use crate::document::text_at;
 use crate::options::Options;
-use crate::report::UnenforcedSet;
+use crate::report::UnenforcedMessages;
 use crate::resources::{Objects, origin_key, with_hash};
 
 /// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set.
@@ -18,7 +18,7 @@ pub(crate) fn make_unique(
     mut rules: Vec<Item>,
     objects: &Objects,
     options: &Options,
-    unenforced: &mut UnenforcedSet,
+    unenforced: &mut UnenforcedMessages,
 ) -> Vec<Item> {
     rules.sort_by_cached_key(|rule| {
         let (kind, name) = origin_key(rule.origin())?;

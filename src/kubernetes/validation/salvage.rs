@@ -7,7 +7,7 @@ use weir_config::document::Item;
 use weir_config::{ConfigError, ConfigErrors, PathStep};
 use weir_rules::Selector;
 
-use super::enforcement::is_shadow;
+use super::enforcement::is_shadow_rule;
 use crate::document::{elements_at, text_at};
 
 /// A limit that is never reached. It replaces the windows of a rule that has no valid one left but must still enforce its
@@ -19,18 +19,18 @@ pub(crate) struct SalvagedRule {
     /// `None` if nothing can be enforced.
     pub(crate) rule: Option<Item>,
     /// Whether the rule's routes must reject all requests.
-    pub(crate) closes_routes: bool,
+    pub(crate) fails_routes_closed: bool,
 }
 
 /// Removes the values at `paths` from `rule`. A path is relative to the rule, and the empty path is the rule
 /// itself. The result can be invalid in turn, so callers validate it again.
-pub(crate) fn salvage(rule: &Item, paths: &[&[PathStep]]) -> SalvagedRule {
-    let has_deny = rule.get("deny").is_some() && !is_shadow(rule);
-    let mut closes_routes = has_deny && paths.iter().any(|path| weakens_deny(rule, path));
-    let Some(mut rest) = without_paths(rule, paths).filter(|rest| rest.get("name").is_some()) else {
+pub(crate) fn salvage_rule(rule: &Item, paths: &[&[PathStep]]) -> SalvagedRule {
+    let has_deny = rule.get("deny").is_some() && !is_shadow_rule(rule);
+    let mut closes_routes = has_deny && paths.iter().any(|path| removal_weakens_deny_list(rule, path));
+    let Some(mut rest) = without_settings_at(rule, paths).filter(|rest| rest.get("name").is_some()) else {
         return SalvagedRule {
             rule: None,
-            closes_routes: has_deny,
+            fails_routes_closed: has_deny,
         };
     };
     if !has_quota(&rest) && rest.get("deny").is_some() {
@@ -46,7 +46,7 @@ pub(crate) fn salvage(rule: &Item, paths: &[&[PathStep]]) -> SalvagedRule {
     let is_enforceable = has_quota(&rest) && !["for", "route", "upstream"].iter().any(is_lost);
     SalvagedRule {
         rule: is_enforceable.then_some(rest),
-        closes_routes,
+        fails_routes_closed: closes_routes,
     }
 }
 
@@ -57,7 +57,7 @@ fn has_quota(rule: &Item) -> bool {
 }
 
 /// Whether removing the value at `path` could admit a client that the rule denies.
-fn weakens_deny(rule: &Item, path: &[PathStep]) -> bool {
+fn removal_weakens_deny_list(rule: &Item, path: &[PathStep]) -> bool {
     let entries = |key| -> Vec<Option<Selector>> {
         let elements = elements_at(rule, key);
         elements.iter().map(|one| one.as_text()?.parse().ok()).collect()
@@ -85,7 +85,7 @@ fn weakens_deny(rule: &Item, path: &[PathStep]) -> bool {
 
 /// Returns `item` without the values at `paths`. Returns `None` if the whole item must be removed: a path names the item itself
 /// or a key that it lacks, or nothing remains.
-pub(crate) fn without_paths(item: &Item, paths: &[&[PathStep]]) -> Option<Item> {
+pub(crate) fn without_settings_at(item: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     if paths.is_empty() {
         return Some(item.clone());
     }
@@ -99,7 +99,7 @@ pub(crate) fn without_paths(item: &Item, paths: &[&[PathStep]]) -> Option<Item> 
             .filter_map(|path| path.strip_prefix(std::slice::from_ref(&step)))
             .collect();
         matched += paths.len();
-        without_paths(child, &paths)
+        without_settings_at(child, &paths)
     };
     let rest = if item.elements().is_empty() {
         let mut section = Item::section(item.origin());

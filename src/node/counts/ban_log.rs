@@ -21,7 +21,7 @@ impl BanLog {
         until: UnixMillis,
         now: UnixMillis,
     ) {
-        let count = self.increment(now);
+        let count = self.count_line_this_minute(now);
         if count <= LINES_PER_MINUTE_MAX {
             // Headers, cookies and query parameters can be credentials.
             let is_public = |part: &CountBy| matches!(part, CountBy::Ip | CountBy::Consumer);
@@ -35,7 +35,7 @@ impl BanLog {
         }
     }
 
-    fn increment(&self, now: UnixMillis) -> u32 {
+    fn count_line_this_minute(&self, now: UnixMillis) -> u32 {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let minute = now.0 / 60_000;
         let previous = if state.0 == minute { state.1 } else { 0 };

@@ -11,7 +11,7 @@ use weir_core::UnixMillis;
 use weir_core::decide::DenialReason;
 
 /// The maximum number of rules with denial counters.
-const RULES_MAX: usize = 10_000;
+const TRACKED_RULES_MAX: usize = 10_000;
 
 /// The denials of one rule for one reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,38 +30,38 @@ pub(super) struct DenialCounters(RwLock<BTreeMap<String, RuleDenials>>);
 
 #[derive(Default)]
 struct RuleDenials {
-    denied: [AtomicU64; DenialReason::ALL.len()],
+    counts_by_reason: [AtomicU64; DenialReason::ALL.len()],
     shadow_denials: AtomicU64,
     /// The last minute, counted from the Unix epoch, in which the shadow rule would have denied a request.
-    last_shadow_minute: AtomicU64,
+    last_shadow_denial_minute: AtomicU64,
     /// The time of the last denial because there was no capacity to track the key, in Unix milliseconds.
-    last_overflow_ms: AtomicU64,
+    last_capacity_denial_at_ms: AtomicU64,
 }
 
 impl DenialCounters {
     pub(super) fn record(&self, rule: &str, reason: DenialReason, now: UnixMillis) {
         self.increment(rule, |counts| {
             if reason == DenialReason::Overflow {
-                counts.last_overflow_ms.store(now.0, Relaxed);
+                counts.last_capacity_denial_at_ms.store(now.0, Relaxed);
             }
-            &counts.denied[reason as usize]
+            &counts.counts_by_reason[reason as usize]
         });
     }
 
     /// Returns the rules that denied a request for lack of capacity after `start`.
-    pub(super) fn overflowed_since(&self, start: UnixMillis) -> Vec<String> {
+    pub(super) fn rules_over_capacity_since(&self, start: UnixMillis) -> Vec<String> {
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let is_recent = |counts: &RuleDenials| counts.last_overflow_ms.load(Relaxed) > start.0;
+        let is_recent = |counts: &RuleDenials| counts.last_capacity_denial_at_ms.load(Relaxed) > start.0;
         let recent = rules.iter().filter(|(_, counts)| is_recent(counts));
         recent.map(|(rule, _)| rule.clone()).collect()
     }
 
     /// Counts a request that `rule` would have denied. Returns true for the first one in each minute.
-    pub(super) fn record_shadowed(&self, rule: &str, now: UnixMillis) -> bool {
+    pub(super) fn record_shadow_denial(&self, rule: &str, now: UnixMillis) -> bool {
         let minute = now.0 / 60_000;
         let mut is_first = false;
         self.increment(rule, |counts| {
-            is_first = counts.last_shadow_minute.swap(minute, Relaxed) != minute;
+            is_first = counts.last_shadow_denial_minute.swap(minute, Relaxed) != minute;
             &counts.shadow_denials
         });
         is_first
@@ -75,7 +75,7 @@ impl DenialCounters {
         }
         drop(rules);
         let mut rules = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if rules.len() < RULES_MAX || rules.contains_key(rule) {
+        if rules.len() < TRACKED_RULES_MAX || rules.contains_key(rule) {
             counter(rules.entry(rule.to_owned()).or_default()).fetch_add(1, Relaxed);
         }
     }
@@ -90,7 +90,7 @@ impl DenialCounters {
     pub(super) fn stats(&self) -> Vec<DenialStats> {
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let of_rule = |(rule, counts): (&String, &RuleDenials)| {
-            let denied = DenialReason::ALL.into_iter().zip(&counts.denied);
+            let denied = DenialReason::ALL.into_iter().zip(&counts.counts_by_reason);
             let denied = denied.map(|(reason, count)| (Some(reason), count.load(Relaxed)));
             let all = denied.chain([(None, counts.shadow_denials.load(Relaxed))]);
             let to_stats = |(reason, count)| DenialStats {
@@ -114,7 +114,10 @@ mod tests {
         denials.record("early", DenialReason::Overflow, UnixMillis(10));
         denials.record("late", DenialReason::Overflow, UnixMillis(11));
         denials.record("other", DenialReason::NoShare, UnixMillis(11));
-        assert_eq!(denials.overflowed_since(UnixMillis(9)), ["early", "late"]);
-        assert_eq!(denials.overflowed_since(UnixMillis(10)), ["late"]);
+        assert_eq!(
+            denials.rules_over_capacity_since(UnixMillis(9)),
+            ["early", "late"]
+        );
+        assert_eq!(denials.rules_over_capacity_since(UnixMillis(10)), ["late"]);
     }
 }

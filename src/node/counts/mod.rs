@@ -37,9 +37,9 @@ pub use self::denials::DenialStats;
 /// those of removed rules.
 pub struct DecisionCounts {
     outcomes: Sharded<OutcomeCounts>,
-    admitted: ShardedMap<String, AtomicU64>,
+    admitted_by_rule: ShardedMap<String, AtomicU64>,
     denials: DenialCounters,
-    bans: BanLog,
+    ban_log: BanLog,
     waits: WaitCounts,
     unenforced_rules: UnenforcedRules,
     admitted_without_slot: AtomicU64,
@@ -50,7 +50,7 @@ pub struct DecisionCounts {
 struct OutcomeCounts {
     admitted: AtomicU64,
     denied: AtomicU64,
-    denied_no_tokens: AtomicU64,
+    denied_no_local_tokens: AtomicU64,
     denied_without_share: AtomicU64,
 }
 
@@ -89,9 +89,9 @@ impl DecisionCounts {
     pub fn new(workers: usize) -> Self {
         Self {
             outcomes: Sharded::new(workers),
-            admitted: ShardedMap::new(workers),
+            admitted_by_rule: ShardedMap::new(workers),
             denials: DenialCounters::default(),
-            bans: BanLog::default(),
+            ban_log: BanLog::default(),
             waits: WaitCounts::default(),
             unenforced_rules: UnenforcedRules::default(),
             admitted_without_slot: AtomicU64::new(0),
@@ -108,7 +108,7 @@ impl DecisionCounts {
         DecisionTotals {
             admitted: sum(|shard| &shard.admitted),
             denied: sum(|shard| &shard.denied),
-            denied_no_tokens: sum(|shard| &shard.denied_no_tokens),
+            denied_no_tokens: sum(|shard| &shard.denied_no_local_tokens),
             denied_without_share: sum(|shard| &shard.denied_without_share),
             admitted_without_slot: self.admitted_without_slot.load(Relaxed),
         }
@@ -123,8 +123,8 @@ impl DecisionCounts {
     /// Returns the admissions of each rule.
     #[must_use]
     pub fn admitted_by_rule(&self) -> Vec<(String, u64)> {
-        self.admitted
-            .read(|rule, shards| (rule.clone(), shards.map(|count| count.load(Relaxed)).sum()))
+        self.admitted_by_rule
+            .map_shards_per_key(|rule, shards| (rule.clone(), shards.map(|count| count.load(Relaxed)).sum()))
     }
 
     /// Returns the nonzero denial counts of each rule.
@@ -134,23 +134,23 @@ impl DecisionCounts {
     }
 
     /// Marks `rule` so that any concurrency limit that it has, now or later, is reported as not enforced.
-    pub fn mark_unenforced(&self, rule: &str) {
+    pub fn mark_rule_unenforced(&self, rule: &str) {
         self.unenforced_rules.insert(rule, UnixMillis(u64::MAX));
     }
 
     /// Returns the names of the `rules` whose concurrency limit is in use but not enforced.
     #[must_use]
     pub fn unenforced_rules(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
-        self.unenforced_rules.current(rules, now)
+        self.unenforced_rules.current_rule_names(rules, now)
     }
 
     /// Returns the rules that recently denied a request because there was no capacity for its key.
-    pub(crate) fn overflowing_rules(&self, now: UnixMillis) -> Vec<String> {
-        self.denials.overflowed_since(now.minus(EVENT_TTL))
+    pub(crate) fn rules_over_key_capacity(&self, now: UnixMillis) -> Vec<String> {
+        self.denials.rules_over_capacity_since(now.minus(EVENT_TTL))
     }
 
     /// Removes the concurrency limits from an admitted `decision`, and records them as not enforced.
-    pub(crate) fn omit_concurrency(&self, limiter: &Limiter, decision: &mut Decision) {
+    pub(crate) fn strip_concurrency_limits(&self, limiter: &Limiter, decision: &mut Decision) {
         if decision.outcome != Outcome::Admitted {
             return;
         }
@@ -199,7 +199,7 @@ mod tests {
     use std::sync::Arc;
 
     use weir_core::decide::DenialReason;
-    use weir_core::{Rule, SendThresholds, SyncMode};
+    use weir_core::{GossipSendThresholds, Rule, SyncMode};
 
     use super::rules::RuleCounters;
     use super::*;
@@ -210,7 +210,7 @@ mod tests {
         let limiter = Arc::new(Limiter::new(
             Vec::new(),
             SyncMode::Local,
-            SendThresholds::default(),
+            GossipSendThresholds::default(),
             64,
         ));
         let counts = Arc::new(DecisionCounts::new(2));
@@ -226,7 +226,7 @@ mod tests {
             ]);
             limiter.set_rules(names.map(|name| rule(&name)).collect(), UnixMillis(0));
             let counters = RuleCounters::new(Arc::clone(&limiter), Arc::clone(&counts));
-            counters.record_rejected(RuleCounters::ALL_RULES, DenialReason::DenyList);
+            counters.record_rejected(RuleCounters::ALL_RULES_LABEL, DenialReason::DenyList);
             for (place, rule) in limiter.rules().iter() {
                 counters.count_admitted([place], place);
                 counters.record_rejected(&rule.name, DenialReason::DenyList);

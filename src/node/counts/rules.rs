@@ -17,28 +17,30 @@ pub struct RuleCounters {
     limiter: Arc<Limiter>,
     counts: Arc<DecisionCounts>,
     rules: Rules,
-    admitted: Vec<Option<Arc<Sharded<AtomicU64>>>>,
+    admitted_by_rule: Vec<Option<Arc<Sharded<AtomicU64>>>>,
 }
 
 impl RuleCounters {
     /// The rule name that is reported for allow and deny lists that apply to all rules.
-    pub const ALL_RULES: &str = "*";
+    pub const ALL_RULES_LABEL: &str = "*";
 
     pub(crate) fn new(limiter: Arc<Limiter>, counts: Arc<DecisionCounts>) -> Self {
         let rules = limiter.rules();
         let names = rules.iter().map(|(_, rule)| rule.name.as_str());
-        let names: HashSet<_> = names.chain([Self::ALL_RULES]).collect();
-        counts.admitted.retain(|name| names.contains(name.as_str()));
+        let names: HashSet<_> = names.chain([Self::ALL_RULES_LABEL]).collect();
+        counts
+            .admitted_by_rule
+            .retain(|name| names.contains(name.as_str()));
         counts.denials.retain(|name| names.contains(name));
         let mut admitted = vec![None; rules.iter().map(|(index, _)| index + 1).max().unwrap_or(0)];
         for (index, rule) in rules.iter() {
-            admitted[index] = Some(counts.admitted.get_or_create(&rule.name));
+            admitted[index] = Some(counts.admitted_by_rule.get_or_create(&rule.name));
         }
         Self {
             limiter,
             counts,
             rules,
-            admitted,
+            admitted_by_rule: admitted,
         }
     }
 
@@ -49,7 +51,7 @@ impl RuleCounters {
             outcomes.admitted.fetch_add(1, Relaxed);
         }
         for index in indices {
-            let tally = self.admitted.get(index).and_then(Option::as_ref);
+            let tally = self.admitted_by_rule.get(index).and_then(Option::as_ref);
             if let Some(count) = tally.and_then(|tally| tally.shard(worker)) {
                 count.fetch_add(1, Relaxed);
             }
@@ -64,7 +66,7 @@ impl RuleCounters {
         if let Some(outcomes) = self.counts.outcomes.shard(worker) {
             outcomes.denied.fetch_add(1, Relaxed);
             if !decision.short.is_empty() {
-                outcomes.denied_no_tokens.fetch_add(1, Relaxed);
+                outcomes.denied_no_local_tokens.fetch_add(1, Relaxed);
             }
             if decision.reason == DenialReason::NoShare {
                 outcomes.denied_without_share.fetch_add(1, Relaxed);
@@ -82,7 +84,7 @@ impl RuleCounters {
                 && let Some(key) = key
                 && let Some(until) = self.limiter.banned_until(state.rule, key, now)
             {
-                self.counts.bans.record(&self.limiter, rule, key, until, now);
+                self.counts.ban_log.record(&self.limiter, rule, key, until, now);
             }
         }
         key.is_some_and(|key| self.limiter.denied_keys().count(key, state, now))
@@ -101,9 +103,9 @@ impl RuleCounters {
     }
 
     /// Counts a request that the shadow rule at `index` would have denied, and logs the first one in each minute.
-    pub fn record_shadowed(&self, index: usize) {
+    pub fn record_shadow_denial(&self, index: usize) {
         if let Some(rule) = self.rules.get(index)
-            && self.counts.denials.record_shadowed(&rule.name, wall_clock())
+            && self.counts.denials.record_shadow_denial(&rule.name, wall_clock())
         {
             weir_telemetry::log::info!(target: "weir::proxy::service::held", rule = rule.name, "shadow rule would have denied requests");
         }

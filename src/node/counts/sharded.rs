@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// The maximum number of names with dedicated counters. Further names share the counters of the empty name. Each name costs at
 /// least two cache lines per worker, and about twenty lines in a scrape.
-const NAMES_MAX: usize = 500;
+const DISTINCT_KEYS_MAX: usize = 500;
 
 /// A map from route or rule names to their sharded counters.
 pub struct ShardedMap<K, T> {
-    workers: usize,
+    worker_count: usize,
     by_name: Mutex<BTreeMap<K, Arc<Sharded<T>>>>,
 }
 
@@ -27,7 +27,7 @@ impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
     #[must_use]
     pub fn new(workers: usize) -> Self {
         Self {
-            workers,
+            worker_count: workers,
             by_name: Mutex::default(),
         }
     }
@@ -35,10 +35,10 @@ impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
     /// Returns the counters of `name`, which are the same on each call.
     pub fn get_or_create(&self, name: &K) -> Arc<Sharded<T>> {
         let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_room = by_name.len() < NAMES_MAX || by_name.contains_key(name);
+        let has_room = by_name.len() < DISTINCT_KEYS_MAX || by_name.contains_key(name);
         let name = if has_room { name.clone() } else { K::default() };
         let entry = by_name.entry(name);
-        Arc::clone(entry.or_insert_with(|| Arc::new(Sharded::new(self.workers))))
+        Arc::clone(entry.or_insert_with(|| Arc::new(Sharded::new(self.worker_count))))
     }
 
     /// Removes the names that are not current, other than the empty one, and returns their counters. Call it before [`ShardedMap::get_or_create`]
@@ -50,7 +50,7 @@ impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
     }
 
     /// Passes the shards of each name to `read`, and returns the results.
-    pub fn read<R>(&self, read: impl Fn(&K, &mut dyn Iterator<Item = &T>) -> R) -> Vec<R> {
+    pub fn map_shards_per_key<R>(&self, read: impl Fn(&K, &mut dyn Iterator<Item = &T>) -> R) -> Vec<R> {
         let by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
         let read_shards = |(name, tally): (&K, &Arc<Sharded<T>>)| read(name, &mut tally.shards());
         by_name.iter().map(read_shards).collect()
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn a_name_keeps_its_counters_and_too_many_share_those_without_one() {
         let tallies: ShardedMap<String, AtomicU64> = ShardedMap::new(2);
-        for name in 0..NAMES_MAX + 50 {
+        for name in 0..DISTINCT_KEYS_MAX + 50 {
             tallies
                 .get_or_create(&name.to_string())
                 .shard(name)
@@ -98,9 +98,10 @@ mod tests {
             .shard(1)
             .unwrap()
             .fetch_add(1, Relaxed);
-        let sums =
-            tallies.read(|name, shards| (name.clone(), shards.map(|count| count.load(Relaxed)).sum::<u64>()));
-        assert!(sums.len() <= NAMES_MAX + 1);
+        let sums = tallies.map_shards_per_key(|name, shards| {
+            (name.clone(), shards.map(|count| count.load(Relaxed)).sum::<u64>())
+        });
+        assert!(sums.len() <= DISTINCT_KEYS_MAX + 1);
         let sum = |name: &str| sums.iter().find(|(found, _)| found == name).unwrap().1;
         assert_eq!((sum("7"), sum("")), (2, 50));
     }

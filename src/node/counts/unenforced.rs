@@ -20,7 +20,7 @@ impl UnenforcedRules {
     }
 
     /// Returns the sorted names of the recorded rules that are still in use and have a concurrency limit in `rules`.
-    pub(super) fn current(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
+    pub(super) fn current_rule_names(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
         let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         used.retain(|_, until| now < *until);
         if used.is_empty() {

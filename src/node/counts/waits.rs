@@ -38,7 +38,7 @@ impl WaitOutcome {
 }
 
 /// Records metrics about requests that wait for tokens, for leases or in queues.
-pub trait WaitLog {
+pub trait WaitMetricsRecorder {
     /// Records that a request began to wait for tokens.
     fn began(&self);
     /// Records that a request was denied because too many were waiting.
@@ -54,17 +54,17 @@ pub trait WaitLog {
 /// The counters of requests that wait for tokens, for leases or in queues.
 #[derive(Debug, Default)]
 pub struct WaitCounts {
-    started: AtomicU64,
-    rejected: AtomicU64,
-    tokens: CompletedWaits,
-    queues: CompletedWaits,
-    leases: LeaseWaits,
+    started_token_waits: AtomicU64,
+    rejected_waiter_count: AtomicU64,
+    token_waits: CompletedWaits,
+    queue_waits: CompletedWaits,
+    lease_waits: LeaseWaits,
 }
 
 /// Counts of completed waits, by outcome and by duration.
 #[derive(Debug, Default)]
 pub struct CompletedWaits {
-    outcomes: [AtomicU64; WaitOutcome::ALL.len()],
+    counts_by_outcome: [AtomicU64; WaitOutcome::ALL.len()],
     durations: DurationHistogram,
 }
 
@@ -72,7 +72,7 @@ pub struct CompletedWaits {
 #[derive(Debug, Default)]
 pub struct LeaseWaits {
     durations: DurationHistogram,
-    overdue: AtomicU64,
+    timeout_count: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -84,61 +84,61 @@ struct DurationHistogram {
 impl WaitCounts {
     /// Returns the number of requests that began to wait for tokens.
     pub fn started(&self) -> u64 {
-        self.started.load(Relaxed)
+        self.started_token_waits.load(Relaxed)
     }
 
     /// Returns the number of requests that were denied because too many were waiting.
     pub fn rejected(&self) -> u64 {
-        self.rejected.load(Relaxed)
+        self.rejected_waiter_count.load(Relaxed)
     }
 
     /// Returns the waits for tokens.
     pub fn tokens(&self) -> &CompletedWaits {
-        &self.tokens
+        &self.token_waits
     }
 
     /// Returns the waits in the queues of rules.
     pub fn queues(&self) -> &CompletedWaits {
-        &self.queues
+        &self.queue_waits
     }
 
     /// Returns the waits for leases.
     pub fn leases(&self) -> &LeaseWaits {
-        &self.leases
+        &self.lease_waits
     }
 }
 
-impl WaitLog for WaitCounts {
+impl WaitMetricsRecorder for WaitCounts {
     fn began(&self) {
-        self.started.fetch_add(1, Relaxed);
+        self.started_token_waits.fetch_add(1, Relaxed);
     }
 
     fn turned_away(&self) {
-        self.rejected.fetch_add(1, Relaxed);
+        self.rejected_waiter_count.fetch_add(1, Relaxed);
     }
 
     fn ended(&self, end: WaitOutcome, time: Duration) {
-        self.tokens.add(end, time);
+        self.token_waits.add(end, time);
     }
 
     fn left_queue(&self, end: WaitOutcome, time: Duration) {
-        self.queues.add(end, time);
+        self.queue_waits.add(end, time);
     }
 
     fn confirmations(&self) -> &LeaseWaits {
-        &self.leases
+        &self.lease_waits
     }
 }
 
 impl CompletedWaits {
     /// Returns the counts in the order of [`WaitOutcome::ALL`].
     pub fn outcomes(&self) -> [u64; WaitOutcome::ALL.len()] {
-        self.outcomes.each_ref().map(|count| count.load(Relaxed))
+        self.counts_by_outcome.each_ref().map(|count| count.load(Relaxed))
     }
 
     /// Returns the count of each histogram bucket, and the sum in microseconds.
     pub fn times(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
-        self.durations.read()
+        self.durations.bucket_counts_and_sum()
     }
 
     /// Returns the histogram of wait durations, for metrics.
@@ -147,7 +147,7 @@ impl CompletedWaits {
     }
 
     fn add(&self, end: WaitOutcome, time: Duration) {
-        self.outcomes[end as usize].fetch_add(1, Relaxed);
+        self.counts_by_outcome[end as usize].fetch_add(1, Relaxed);
         self.durations.add(time);
     }
 }
@@ -155,12 +155,12 @@ impl CompletedWaits {
 impl LeaseWaits {
     /// Returns the count of each bucket of [`LATENCY_BUCKETS`] and of longer waits, and the sum in microseconds.
     pub fn times(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
-        self.durations.read()
+        self.durations.bucket_counts_and_sum()
     }
 
     /// Returns the number of requests that were decided without a lease because their wait timed out.
     pub fn overdue(&self) -> u64 {
-        self.overdue.load(Relaxed)
+        self.timeout_count.load(Relaxed)
     }
 
     /// Returns the histogram of wait durations, for metrics.
@@ -174,7 +174,7 @@ impl LeaseWaits {
     }
 
     pub(crate) fn record_timeout(&self) {
-        self.overdue.fetch_add(1, Relaxed);
+        self.timeout_count.fetch_add(1, Relaxed);
     }
 }
 
@@ -184,13 +184,13 @@ impl DurationHistogram {
         self.sum_micros.fetch_add(micros(time), Relaxed);
     }
 
-    fn read(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
+    fn bucket_counts_and_sum(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
         let counts = self.buckets.each_ref().map(|count| count.load(Relaxed));
         (counts, self.sum_micros.load(Relaxed))
     }
 
     fn histogram(&self) -> HistogramSnapshot {
-        let (counts, sum_micros) = self.read();
+        let (counts, sum_micros) = self.bucket_counts_and_sum();
         HistogramSnapshot::new(counts, sum_micros)
     }
 }

@@ -15,15 +15,15 @@ pub type GossipWaker = Arc<dyn Fn() -> FlushFuture + Send + Sync>;
 
 /// The longest time that a response waits for its count to be sent: many iterations of the gossip loop, but too short for a
 /// client to notice.
-pub const ANNOUNCE_WAIT_MAX: Duration = Duration::from_millis(5);
+pub const GOSSIP_FLUSH_WAIT_MAX: Duration = Duration::from_millis(5);
 
 /// A counter update that is being sent to peers. If the response waits for it, every node has the count before the client's
 /// next request.
 ///
 /// The update is sent even if this is dropped or its wait times out.
-pub struct Announcement(FlushFuture);
+pub struct PendingGossipFlush(FlushFuture);
 
-impl Announcement {
+impl PendingGossipFlush {
     #[inline]
     pub(super) fn start(action: SyncAction, wake: &GossipWaker) -> Option<Self> {
         match action {
@@ -36,13 +36,13 @@ impl Announcement {
         }
     }
 
-    /// Waits until the count is sent, for at most [`ANNOUNCE_WAIT_MAX`].
-    pub fn sent(self) -> impl Future<Output = ()> + Send {
-        self.sent_within(ANNOUNCE_WAIT_MAX)
+    /// Waits until the count is sent, for at most [`GOSSIP_FLUSH_WAIT_MAX`].
+    pub fn wait_until_sent(self) -> impl Future<Output = ()> + Send {
+        self.wait_until_sent_within(GOSSIP_FLUSH_WAIT_MAX)
     }
 
-    /// Like [`Announcement::sent`], but waits no longer than `time`.
-    pub async fn sent_within(self, time: Duration) {
-        let _ = tokio::time::timeout(time.min(ANNOUNCE_WAIT_MAX), self.0).await;
+    /// Like [`PendingGossipFlush::wait_until_sent`], but waits no longer than `time`.
+    pub async fn wait_until_sent_within(self, time: Duration) {
+        let _ = tokio::time::timeout(time.min(GOSSIP_FLUSH_WAIT_MAX), self.0).await;
     }
 }

@@ -5,8 +5,8 @@
 //! 3. **Wait.** Otherwise the request waits for a lease, for tokens or in a queue (`wait`).
 //! 4. **Announcement.** If a count is now urgent, replication is woken, and the response waits until it is sent (`announce`).
 //!
-//! [`Decider::attempt`] runs steps 1 and 2 if they need no wait, and [`Decider::finish`] runs the rest up to step 3. The caller
-//! starts step 4 with [`Decider::announce`], because the proxy overlaps it with the upstream request. `slots` holds the
+//! [`Decider::try_decide`] runs steps 1 and 2 if they need no wait, and [`Decider::finish`] runs the rest up to step 3. The caller
+//! starts step 4 with [`Decider::start_gossip_flush`], because the proxy overlaps it with the upstream request. `slots` holds the
 //! concurrency slots of an admitted request.
 
 pub(crate) mod announce;
@@ -29,7 +29,7 @@ use pause::resync_after_pause;
 use slots::Slots;
 use wait::AdmissionDriver;
 
-pub use self::announce::Announcement;
+pub use self::announce::PendingGossipFlush;
 
 /// Makes rate limit decisions for the proxy, the rate limit service or an embedding application. It outlives reloads, which
 /// cannot change its settings.
@@ -61,34 +61,34 @@ enum PendingStage {
     AwaitingResync,
     /// The first decision is not final.
     Undecided(Decision),
-    /// [`Decider::try_finish`] has begun the wait.
-    Waiting(Box<Admission>),
+    /// [`Decider::try_decide_pending`] has begun the wait.
+    WaitingForAdmission(Box<Admission>),
 }
 
 /// The caller's bounds on how long a decision may wait, in addition to the configured ones.
 #[derive(Clone, Copy, Debug)]
 pub struct WaitBudget {
-    resync_max: Duration,
-    lease_max: Duration,
-    allows_queues: bool,
+    resync_wait_max: Duration,
+    lease_wait_max: Duration,
+    allows_queuing: bool,
 }
 
 impl WaitBudget {
     /// No additional bounds, for a request whose client waits as long as needed.
     pub const UNLIMITED: Self = Self {
-        resync_max: Duration::MAX,
-        lease_max: Duration::MAX,
-        allows_queues: true,
+        resync_wait_max: Duration::MAX,
+        lease_wait_max: Duration::MAX,
+        allows_queuing: true,
     };
 
     /// Creates a budget for a caller with a short timeout: at most `resync` after a pause, at most `lease` for a lease, and no
     /// queuing.
     #[must_use]
-    pub const fn short(resync: Duration, lease: Duration) -> Self {
+    pub const fn without_queuing(resync: Duration, lease: Duration) -> Self {
         Self {
-            resync_max: resync,
-            lease_max: lease,
-            allows_queues: false,
+            resync_wait_max: resync,
+            lease_wait_max: lease,
+            allows_queuing: false,
         }
     }
 }
@@ -114,11 +114,11 @@ impl Decider {
     /// Admits or denies `charges` if that needs no wait, and otherwise returns the pending decision.
     #[inline]
     #[must_use]
-    pub fn attempt(&self, charges: &[Charge], now: UnixMillis) -> AttemptResult {
+    pub fn try_decide(&self, charges: &[Charge], now: UnixMillis) -> AttemptResult {
         if !self.limiter.is_in_touch(now) {
             return AttemptResult::Pending(PendingDecision(PendingStage::AwaitingResync));
         }
-        let decision = self.check(charges, now);
+        let decision = self.check_limits(charges, now);
         if decision.short.is_empty() {
             AttemptResult::Decided(decision)
         } else {
@@ -126,14 +126,14 @@ impl Decider {
         }
     }
 
-    /// Admits `charge` if its only quota is a token bucket with enough tokens. Otherwise [`Decider::attempt`] decides it.
+    /// Admits `charge` if its only quota is a token bucket with enough tokens. Otherwise [`Decider::try_decide`] decides it.
     #[inline]
     #[must_use]
-    pub fn take_tokens(&self, charge: &Charge, now: UnixMillis) -> Option<Decision> {
+    pub fn try_admit_from_bucket(&self, charge: &Charge, now: UnixMillis) -> Option<Decision> {
         if !self.limiter.is_in_touch(now) {
             return None;
         }
-        self.limiter.take_tokens(charge, now)
+        self.limiter.try_take_bucket_tokens(charge, now)
     }
 
     /// Decides a `pending` request if it needs no wait after all, as under a concurrency limit with a free slot. This saves the
@@ -143,7 +143,7 @@ impl Decider {
     /// The request has to wait, within [`WaitBudget::UNLIMITED`].
     #[inline]
     #[expect(clippy::result_large_err, reason = "no larger than the decision")]
-    pub fn try_finish(
+    pub fn try_decide_pending(
         &self,
         charges: &[Charge],
         pending: PendingDecision,
@@ -152,11 +152,13 @@ impl Decider {
         let PendingStage::Undecided(decision) = pending.0 else {
             return Err(pending);
         };
-        let driver = self.driver(WaitBudget::UNLIMITED);
-        let mut admission = driver.admission(decision);
+        let driver = self.admission_driver(WaitBudget::UNLIMITED);
+        let mut admission = driver.begin_admission(decision);
         match driver.poll_once(self.counts.waits(), charges, &mut admission, now) {
             Some(slots) => Ok((admission.into_decision(), slots)),
-            None => Err(PendingDecision(PendingStage::Waiting(Box::new(admission)))),
+            None => Err(PendingDecision(PendingStage::WaitingForAdmission(Box::new(
+                admission,
+            )))),
         }
     }
 
@@ -173,24 +175,24 @@ impl Decider {
             PendingStage::Undecided(decision) => decision,
             PendingStage::AwaitingResync => {
                 self.resync(charges.iter().copied(), budget).await;
-                self.check(charges, wall_clock())
+                self.check_limits(charges, wall_clock())
             }
-            PendingStage::Waiting(admission) => {
-                let driver = self.driver(budget);
+            PendingStage::WaitingForAdmission(admission) => {
+                let driver = self.admission_driver(budget);
                 return driver.drive(self.counts.waits(), charges, *admission).await;
             }
         };
         if decision.short.is_empty() {
             return (decision, Slots::default());
         }
-        let (driver, log) = (self.driver(budget), self.counts.waits());
-        match budget.allows_queues {
+        let (driver, log) = (self.admission_driver(budget), self.counts.waits());
+        match budget.allows_queuing {
             true => driver.admit(log, charges, decision).await,
             false => (driver.wait(log, charges, decision).await, Slots::default()),
         }
     }
 
-    /// Runs [`Decider::attempt`] and [`Decider::finish`] for a caller that does not see the end of the request. Its concurrency
+    /// Runs [`Decider::try_decide`] and [`Decider::finish`] for a caller that does not see the end of the request. Its concurrency
     /// limits are removed from an admitted decision, and reported as not enforced.
     pub async fn decide_without_slots(
         &self,
@@ -198,35 +200,35 @@ impl Decider {
         now: UnixMillis,
         budget: WaitBudget,
     ) -> Decision {
-        let mut decision = match self.attempt(charges, now) {
+        let mut decision = match self.try_decide(charges, now) {
             AttemptResult::Decided(decision) => decision,
             AttemptResult::Pending(pending) => Box::pin(self.finish(charges, pending, budget)).await.0,
         };
-        self.omit_concurrency(&mut decision);
-        self.limiter.settle_in_full(charges, &mut decision, now);
+        self.strip_concurrency_limits(&mut decision);
+        self.limiter.commit_held_hits(charges, &mut decision, now);
         decision
     }
 
     /// Removes the concurrency limits from an admitted `decision`, and reports them as not enforced.
-    pub fn omit_concurrency(&self, decision: &mut Decision) {
-        self.counts.omit_concurrency(&self.limiter, decision);
+    pub fn strip_concurrency_limits(&self, decision: &mut Decision) {
+        self.counts.strip_concurrency_limits(&self.limiter, decision);
     }
 
     /// Waits for the peers' counts if the process was paused. For callers that read or adjust the counters of `charges` before
     /// deciding.
     pub async fn resync(&self, charges: impl Iterator<Item = Charge>, budget: WaitBudget) {
-        if !budget.resync_max.is_zero() && !self.limiter.is_in_touch(wall_clock()) {
+        if !budget.resync_wait_max.is_zero() && !self.limiter.is_in_touch(wall_clock()) {
             let charges: Vec<_> = charges.collect();
             let resynced = resync_after_pause(&self.limiter, &self.gossip_waker, &charges);
-            let _ = Box::pin(tokio::time::timeout(budget.resync_max, resynced)).await;
+            let _ = Box::pin(tokio::time::timeout(budget.resync_wait_max, resynced)).await;
         }
     }
 
     /// Wakes replication if `action` requires it. Returns an announcement if the response has to wait until the count is sent.
     #[inline]
     #[must_use]
-    pub fn announce(&self, action: SyncAction) -> Option<Announcement> {
-        Announcement::start(action, &self.gossip_waker)
+    pub fn start_gossip_flush(&self, action: SyncAction) -> Option<PendingGossipFlush> {
+        PendingGossipFlush::start(action, &self.gossip_waker)
     }
 
     /// Returns the counters of the limiter's current rules. Call it again after each reload.
@@ -249,17 +251,17 @@ impl Decider {
         &self.gossip_waker
     }
 
-    fn driver(&self, budget: WaitBudget) -> AdmissionDriver<'_> {
+    fn admission_driver(&self, budget: WaitBudget) -> AdmissionDriver<'_> {
         AdmissionDriver {
             limiter: &self.limiter,
             on_due: &self.gossip_waker,
             patience: self.bounded_config.wait_at(self.limiter.counters().round_trip()),
-            confirmation_patience: self.lease_wait.min(budget.lease_max),
+            confirmation_patience: self.lease_wait.min(budget.lease_wait_max),
         }
     }
 
     #[inline]
-    fn check(&self, charges: &[Charge], now: UnixMillis) -> Decision {
+    fn check_limits(&self, charges: &[Charge], now: UnixMillis) -> Decision {
         self.limiter
             .check_with(charges, self.limiter.counters().lead(), now)
     }
@@ -267,7 +269,7 @@ impl Decider {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
+    use weir_core::{GossipSendThresholds, Hits, KeyHash, Rule, SyncMode};
 
     use super::*;
 
@@ -283,7 +285,12 @@ mod tests {
         for (limits, has_short_path) in cases {
             let [short, full] = [(); 2].map(|()| {
                 let rule = Rule::new("r", limits.iter().map(|limit| limit.parse().unwrap()));
-                Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1024)
+                Limiter::new(
+                    vec![rule],
+                    SyncMode::Gossip,
+                    GossipSendThresholds::default(),
+                    1024,
+                )
             });
             let (mut now, mut taken, mut denied) = (UnixMillis(1_800_000_000_000), 0, 0);
             for step in 0..500_u32 {
@@ -293,7 +300,7 @@ mod tests {
                     key: KeyHash((step % 2).into()),
                     hits: Hits::try_new(1 + step * step % 7).unwrap(),
                 };
-                let decision = short.take_tokens(&charge, now).inspect(|_| taken += 1);
+                let decision = short.try_take_bucket_tokens(&charge, now).inspect(|_| taken += 1);
                 let decision = decision.unwrap_or_else(|| short.check(&[charge], now));
                 denied += u32::from(decision.denier().is_some());
                 assert_eq!(decision, full.check(&[charge], now), "{limits:?}, step {step}");

@@ -37,7 +37,7 @@ mod tests {
 
     use weir_core::gossip::{Replication, ReplicationConfig};
     use weir_core::replica::{Generation, ReplicaId};
-    use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
+    use weir_core::{GossipSendThresholds, Hits, KeyHash, Rule, SyncMode};
 
     use super::*;
 
@@ -51,7 +51,12 @@ mod tests {
             mode: Some(mode),
             ..Rule::new(mode.to_string(), ["5/year".parse().unwrap()])
         });
-        let limiter = Limiter::new(rules.into(), SyncMode::Gossip, SendThresholds::default(), 64);
+        let limiter = Limiter::new(
+            rules.into(),
+            SyncMode::Gossip,
+            GossipSendThresholds::default(),
+            64,
+        );
         let counters = Arc::clone(limiter.counters());
         let mut core = Replication::new(replica("a"), counters, ReplicationConfig::default(), 1);
         let past = weir_core::Now {

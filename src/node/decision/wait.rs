@@ -18,7 +18,7 @@ use weir_telemetry::clock::wall_clock;
 
 use super::announce::GossipWaker;
 use super::slots::Slots;
-use crate::counts::waits::{WaitLog, WaitOutcome};
+use crate::counts::waits::{WaitMetricsRecorder, WaitOutcome};
 
 /// Waits for tokens and leases on behalf of a request, using this node's limiter and, through replication, its peers.
 #[derive(Clone, Copy)]
@@ -36,29 +36,34 @@ pub struct AdmissionDriver<'a> {
 impl AdmissionDriver<'_> {
     /// Drives the [`Admission`] of a request that was `denied` for lack of a lease or of tokens, and returns the final
     /// decision. The request uses no queue and keeps no concurrency slot.
-    pub async fn wait<L: WaitLog + ?Sized>(self, log: &L, charges: &[Charge], denied: Decision) -> Decision {
+    pub async fn wait<L: WaitMetricsRecorder + ?Sized>(
+        self,
+        log: &L,
+        charges: &[Charge],
+        denied: Decision,
+    ) -> Decision {
         let limits = WaitLimits::new(self.patience, self.confirmation_patience);
         self.drive(log, charges, Admission::new(denied, limits)).await.0
     }
 
     /// Like [`AdmissionDriver::wait`], but the request also waits in the queues of its rules, and holds its concurrency slots.
-    pub async fn admit<L: WaitLog + ?Sized>(
+    pub async fn admit<L: WaitMetricsRecorder + ?Sized>(
         self,
         log: &L,
         charges: &[Charge],
         denied: Decision,
     ) -> (Decision, Slots) {
-        self.drive(log, charges, self.admission(denied)).await
+        self.drive(log, charges, self.begin_admission(denied)).await
     }
 
     /// Returns the admission of a request that may wait in queues.
-    pub(super) fn admission(self, denied: Decision) -> Admission {
+    pub(super) fn begin_admission(self, denied: Decision) -> Admission {
         let limits = WaitLimits::new(self.patience, self.confirmation_patience).with_queues();
         Admission::new(denied, limits)
     }
 
     /// Polls a new `admission` once, without a timer. Returns its slots if it has ended; otherwise [`AdmissionDriver::drive`] continues it.
-    pub(super) fn poll_once<L: WaitLog + ?Sized>(
+    pub(super) fn poll_once<L: WaitMetricsRecorder + ?Sized>(
         self,
         log: &L,
         charges: &[Charge],
@@ -75,7 +80,7 @@ impl AdmissionDriver<'_> {
         }
     }
 
-    pub(super) async fn drive<L: WaitLog + ?Sized>(
+    pub(super) async fn drive<L: WaitMetricsRecorder + ?Sized>(
         self,
         log: &L,
         charges: &[Charge],
@@ -84,10 +89,10 @@ impl AdmissionDriver<'_> {
         let started = tokio::time::Instant::now();
         let mut record = WaitRecorder {
             log,
-            started: Instant::now(),
+            started_at: Instant::now(),
             is_lease_wait: false,
-            token_outcome: None,
-            queue_outcome: None,
+            token_wait_outcome: None,
+            queue_wait_outcome: None,
         };
         let mut timer = pin!(tokio::time::sleep_until(started));
         let end = poll_fn(|context| {
@@ -97,7 +102,7 @@ impl AdmissionDriver<'_> {
                     wall: wall_clock(),
                 };
                 let progress = self.poll(charges, &mut admission, now, context);
-                record.observe(&admission);
+                record.note_wait_state(&admission);
                 let (Poll::Pending, Some(deadline)) = (progress, admission.deadline()) else {
                     return progress;
                 };
@@ -129,7 +134,12 @@ impl AdmissionDriver<'_> {
         progress
     }
 
-    fn finish<L: WaitLog + ?Sized>(self, log: &L, admission: &mut Admission, end: AdmissionEnd) -> Slots {
+    fn finish<L: WaitMetricsRecorder + ?Sized>(
+        self,
+        log: &L,
+        admission: &mut Admission,
+        end: AdmissionEnd,
+    ) -> Slots {
         if admission.is_unleased() {
             log.confirmations().record_timeout();
         }
@@ -143,35 +153,35 @@ impl AdmissionDriver<'_> {
 }
 
 /// Records a wait when it ends, also if the client disconnects.
-struct WaitRecorder<'l, L: WaitLog + ?Sized> {
+struct WaitRecorder<'l, L: WaitMetricsRecorder + ?Sized> {
     log: &'l L,
-    started: Instant,
+    started_at: Instant,
     is_lease_wait: bool,
     /// The outcome so far, once the request has waited for tokens.
-    token_outcome: Option<WaitOutcome>,
+    token_wait_outcome: Option<WaitOutcome>,
     /// The outcome so far, once the request has waited in the queue of a rule.
-    queue_outcome: Option<WaitOutcome>,
+    queue_wait_outcome: Option<WaitOutcome>,
 }
 
-impl<L: WaitLog + ?Sized> WaitRecorder<'_, L> {
-    fn observe(&mut self, admission: &Admission) {
+impl<L: WaitMetricsRecorder + ?Sized> WaitRecorder<'_, L> {
+    fn note_wait_state(&mut self, admission: &Admission) {
         // Time in a queue is not a network delay.
         self.is_lease_wait = admission.has_waited_for_lease() && !admission.has_queued();
         if admission.has_queued() {
-            self.queue_outcome.get_or_insert(WaitOutcome::ClientGone);
+            self.queue_wait_outcome.get_or_insert(WaitOutcome::ClientGone);
         }
-        if admission.has_waited_for_tokens() && self.token_outcome.is_none() {
+        if admission.has_waited_for_tokens() && self.token_wait_outcome.is_none() {
             self.log.began();
-            self.token_outcome = Some(WaitOutcome::ClientGone);
+            self.token_wait_outcome = Some(WaitOutcome::ClientGone);
         }
     }
 
     fn finish(mut self, end: AdmissionEnd, outcome: Outcome) {
-        self.queue_outcome = self.queue_outcome.map(|_| match outcome {
+        self.queue_wait_outcome = self.queue_wait_outcome.map(|_| match outcome {
             Outcome::Admitted => WaitOutcome::Served,
             Outcome::Denied { .. } => WaitOutcome::TimedOut,
         });
-        self.token_outcome = self.token_outcome.map(|_| match (outcome, end) {
+        self.token_wait_outcome = self.token_wait_outcome.map(|_| match (outcome, end) {
             (Outcome::Admitted, _) => WaitOutcome::Served,
             (_, AdmissionEnd::TimedOut) => WaitOutcome::TimedOut,
             _ => WaitOutcome::Exhausted,
@@ -179,16 +189,16 @@ impl<L: WaitLog + ?Sized> WaitRecorder<'_, L> {
     }
 }
 
-impl<L: WaitLog + ?Sized> Drop for WaitRecorder<'_, L> {
+impl<L: WaitMetricsRecorder + ?Sized> Drop for WaitRecorder<'_, L> {
     fn drop(&mut self) {
-        let time = self.started.elapsed();
+        let time = self.started_at.elapsed();
         if self.is_lease_wait {
             self.log.confirmations().record(time);
         }
-        if let Some(end) = self.token_outcome {
+        if let Some(end) = self.token_wait_outcome {
             self.log.ended(end, time);
         }
-        if let Some(end) = self.queue_outcome {
+        if let Some(end) = self.queue_wait_outcome {
             self.log.left_queue(end, time);
         }
     }
@@ -198,8 +208,8 @@ impl<L: WaitLog + ?Sized> Drop for WaitRecorder<'_, L> {
 mod tests {
     use std::sync::Arc;
 
-    use weir_core::table::{RowRef, Shortfall};
-    use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
+    use weir_core::table::{RowRef, TokenShortfall};
+    use weir_core::{GossipSendThresholds, Hits, KeyHash, Rule, SyncMode};
 
     use super::*;
     use crate::counts::waits::WaitCounts;
@@ -208,7 +218,12 @@ mod tests {
     async fn a_request_that_moves_on_to_other_tokens_keeps_waiting_in_a_full_room() {
         // Windows that no test outlasts.
         let rules = ["a", "b"].map(|name| Rule::new(name, ["5/year".parse().unwrap()]));
-        let limiter = Limiter::new(rules.into(), SyncMode::Bounded, SendThresholds::default(), 64);
+        let limiter = Limiter::new(
+            rules.into(),
+            SyncMode::Bounded,
+            GossipSendThresholds::default(),
+            64,
+        );
         let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
         let rights = AdmissionDriver {
             limiter: &limiter,
@@ -229,7 +244,7 @@ mod tests {
         let grant = async {
             // The request has its place, and others take all that are left.
             let room = limiter.waiting();
-            let others = (1_000..).map(|slot| Shortfall {
+            let others = (1_000..).map(|slot| TokenShortfall {
                 row: RowRef { slot, epoch: 1 },
                 hits: 1,
             });

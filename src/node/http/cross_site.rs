@@ -37,7 +37,7 @@ pub fn is_same_origin(headers: &HeaderMap) -> bool {
 
 /// Returns whether the user followed a link, in which case the linking page cannot read the response.
 #[must_use]
-pub fn is_followed_link(headers: &HeaderMap) -> bool {
+pub fn is_link_navigation(headers: &HeaderMap) -> bool {
     let destination = headers.get("sec-fetch-dest");
     destination.is_some_and(|value| value == "document") && !headers.contains_key(ORIGIN)
 }
@@ -46,7 +46,7 @@ pub fn is_followed_link(headers: &HeaderMap) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum HostKind {
     /// An IP address, `localhost`, or no `Host` header.
-    Address,
+    IpOrLocalhost,
     /// A name without dots: from a hosts file, of a container, or of an nginx `upstream`, which has no port.
     SingleLabel { has_port: bool },
     /// A domain name, whose owner controls the address that it resolves to.
@@ -55,14 +55,14 @@ enum HostKind {
 
 fn host_kind(headers: &HeaderMap) -> HostKind {
     let Some(host) = headers.get(HOST) else {
-        return HostKind::Address;
+        return HostKind::IpOrLocalhost;
     };
     let Some(authority) = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok()) else {
         return HostKind::Domain;
     };
     let host = authority.host().trim_start_matches('[').trim_end_matches(']');
     if host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok() {
-        HostKind::Address
+        HostKind::IpOrLocalhost
     } else if host.contains('.') {
         HostKind::Domain
     } else {
@@ -74,7 +74,7 @@ fn host_kind(headers: &HeaderMap) -> HostKind {
 /// Returns whether the `Host` header is acceptable on a loopback port: an IP address, `localhost`, or absent.
 #[must_use]
 pub fn has_loopback_host(headers: &HeaderMap) -> bool {
-    host_kind(headers) == HostKind::Address
+    host_kind(headers) == HostKind::IpOrLocalhost
 }
 
 /// Returns whether the request came through a proxy that forwards a browser's headers. A page cannot make a browser send proxy
@@ -126,7 +126,7 @@ mod tests {
     const BROWSER_HEADERS: &str =
         "user-agent: Mozilla/5.0 (X11; Linux x86_64)\nconnection: keep-alive\naccept-language: en\n";
 
-    fn headers(text: &str) -> HeaderMap {
+    fn parse_headers(text: &str) -> HeaderMap {
         let fields = text.lines().filter_map(|line| line.split_once(": "));
         let field =
             |(name, value): (&str, &str)| (name.parse::<http::HeaderName>().unwrap(), value.parse().unwrap());
@@ -145,7 +145,7 @@ mod tests {
             ("host: rebound.example:8081\nx-weir-key: 192.0.2.1\n", true),
             ("host: rebound.example:8081\nx-weir-key: 192.0.2.1\n", false),
         ] {
-            let headers = headers(&format!("{BROWSER_HEADERS}{request}"));
+            let headers = parse_headers(&format!("{BROWSER_HEADERS}{request}"));
             assert!(
                 may_be_from_web_page(Version::HTTP_11, &headers, on_loopback),
                 "{request}"
@@ -158,7 +158,7 @@ mod tests {
             "host: rebound.example\n",
         ] {
             assert!(
-                may_be_from_web_page(Version::HTTP_11, &headers(request), true),
+                may_be_from_web_page(Version::HTTP_11, &parse_headers(request), true),
                 "{request}"
             );
         }
@@ -199,11 +199,11 @@ mod tests {
             (Version::HTTP_2, format!("{of_browser}host: weir.example:8081\n")),
         ] {
             assert!(
-                !may_be_from_web_page(version, &headers(&request), true),
+                !may_be_from_web_page(version, &parse_headers(&request), true),
                 "{request}"
             );
         }
-        let by_name = headers("host: weir.lan.example:8081\nuser-agent: Go-http-client/1.1\n");
+        let by_name = parse_headers("host: weir.lan.example:8081\nuser-agent: Go-http-client/1.1\n");
         assert!(!may_be_from_web_page(Version::HTTP_11, &by_name, false));
     }
 }

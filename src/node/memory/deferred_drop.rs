@@ -24,7 +24,7 @@ pub fn drop_in_background(value: impl Send + 'static) {
 
 /// An [`Arc`] whose value is freed on a separate thread, because the last owner may be a thread that serves requests.
 #[derive(Debug)]
-pub struct DeferredArc<T: Send + Sync + 'static> {
+pub struct DeferredDropArc<T: Send + Sync + 'static> {
     value: Arc<T>,
     /// Holds the last reference to the value: fields are dropped in declaration order, so each owner drops `value` before this.
     guard: Arc<DropGuard<T>>,
@@ -33,7 +33,7 @@ pub struct DeferredArc<T: Send + Sync + 'static> {
 #[derive(Debug)]
 struct DropGuard<T: Send + Sync + 'static>(Option<Arc<T>>);
 
-impl<T: Send + Sync> From<Arc<T>> for DeferredArc<T> {
+impl<T: Send + Sync> From<Arc<T>> for DeferredDropArc<T> {
     fn from(value: Arc<T>) -> Self {
         Self {
             guard: Arc::new(DropGuard(Some(Arc::clone(&value)))),
@@ -42,13 +42,13 @@ impl<T: Send + Sync> From<Arc<T>> for DeferredArc<T> {
     }
 }
 
-impl<T: Send + Sync> From<T> for DeferredArc<T> {
+impl<T: Send + Sync> From<T> for DeferredDropArc<T> {
     fn from(value: T) -> Self {
         Arc::new(value).into()
     }
 }
 
-impl<T: Send + Sync> Clone for DeferredArc<T> {
+impl<T: Send + Sync> Clone for DeferredDropArc<T> {
     fn clone(&self) -> Self {
         Self {
             value: Arc::clone(&self.value),
@@ -57,7 +57,7 @@ impl<T: Send + Sync> Clone for DeferredArc<T> {
     }
 }
 
-impl<T: Send + Sync> Deref for DeferredArc<T> {
+impl<T: Send + Sync> Deref for DeferredDropArc<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -79,9 +79,9 @@ mod tests {
     use super::*;
 
     /// Reports the ID of the thread that drops it.
-    struct DropReporter(Sender<ThreadId>);
+    struct DropThreadReporter(Sender<ThreadId>);
 
-    impl Drop for DropReporter {
+    impl Drop for DropThreadReporter {
         fn drop(&mut self) {
             self.0.send(thread::current().id()).unwrap();
         }
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn whoever_lets_go_last_does_not_free_it() {
         let (freeing, freed) = channel();
-        let first = DeferredArc::from(DropReporter(freeing));
+        let first = DeferredDropArc::from(DropThreadReporter(freeing));
         let second = first.clone();
         drop(first);
         assert!(freed.try_recv().is_err(), "somebody has it still");

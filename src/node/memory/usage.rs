@@ -8,9 +8,9 @@ use std::path::Path;
 const DEFAULT_BUDGET_PERCENT: u64 = 85;
 
 /// The process's `status` file (proc(5)), kept open so that it is readable when file descriptors run out.
-pub struct MemoryUsage(Option<File>);
+pub struct MemoryUsageReader(Option<File>);
 
-impl MemoryUsage {
+impl MemoryUsageReader {
     /// Opens `/proc/self/status`.
     #[must_use]
     pub fn open() -> Self {
@@ -22,7 +22,7 @@ impl MemoryUsage {
     pub fn bytes(&self) -> Option<u64> {
         let mut text = [0; 4096];
         let length = self.0.as_ref()?.read_at(&mut text, 0).ok()?;
-        field_bytes(&String::from_utf8_lossy(text.get(..length)?), "RssAnon:")
+        parse_field_bytes(&String::from_utf8_lossy(text.get(..length)?), "RssAnon:")
     }
 }
 
@@ -36,7 +36,7 @@ pub fn default_budget_bytes() -> u64 {
 fn memory_limit(root: &Path) -> Option<u64> {
     let cgroups = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let limits = cgroups.lines().filter_map(|line| cgroup_limit(root, line));
-    limits.chain(physical_bytes(root)).min()
+    limits.chain(physical_memory_bytes(root)).min()
 }
 
 /// Returns the lowest memory limit of the cgroup in `line` and its ancestors. `line` is `ID:CONTROLLERS:PATH` (cgroups(7)). In
@@ -55,12 +55,12 @@ fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
     limits.filter_map(|limit| limit.trim().parse().ok()).min()
 }
 
-fn physical_bytes(root: &Path) -> Option<u64> {
-    field_bytes(&read_to_string(root.join("proc/meminfo")).ok()?, "MemTotal:")
+fn physical_memory_bytes(root: &Path) -> Option<u64> {
+    parse_field_bytes(&read_to_string(root.join("proc/meminfo")).ok()?, "MemTotal:")
 }
 
 /// Parses the line `NAME N kB`.
-fn field_bytes(text: &str, name: &str) -> Option<u64> {
+fn parse_field_bytes(text: &str, name: &str) -> Option<u64> {
     let value = text.lines().find_map(|line| line.strip_prefix(name))?;
     let kibibytes: u64 = value.trim().strip_suffix(" kB")?.parse().ok()?;
     Some(kibibytes.saturating_mul(1024))
@@ -70,7 +70,7 @@ fn field_bytes(text: &str, name: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn memory_limit_for(cgroups: &str, files: &[(&str, &str)]) -> Option<u64> {
+    fn limit_from_fake_cgroups(cgroups: &str, files: &[(&str, &str)]) -> Option<u64> {
         let root = tempfile::tempdir().unwrap();
         let common = [
             ("proc/self/cgroup", cgroups),
@@ -87,23 +87,23 @@ mod tests {
     #[test]
     fn the_limit_is_the_lowest_of_the_cgroup_hierarchy_and_the_machine() {
         assert_eq!(
-            memory_limit_for("0::/\n", &[("sys/fs/cgroup/memory.max", "512\n")]),
+            limit_from_fake_cgroups("0::/\n", &[("sys/fs/cgroup/memory.max", "512\n")]),
             Some(512)
         );
         assert_eq!(
-            memory_limit_for("0::/\n", &[("sys/fs/cgroup/memory.max", "max\n")]),
+            limit_from_fake_cgroups("0::/\n", &[("sys/fs/cgroup/memory.max", "max\n")]),
             Some(8192)
         );
         let nested = [
             ("sys/fs/cgroup/a/b/memory.max", "900\n"),
             ("sys/fs/cgroup/a/memory.max", "700\n"),
         ];
-        assert_eq!(memory_limit_for("0::/a/b\n", &nested), Some(700));
+        assert_eq!(limit_from_fake_cgroups("0::/a/b\n", &nested), Some(700));
         let version_1 = "5:cpu:/docker/c\n4:memory:/docker/c\n0::/\n";
         let file = "sys/fs/cgroup/memory/memory.limit_in_bytes";
-        assert_eq!(memory_limit_for(version_1, &[(file, "600\n")]), Some(600));
+        assert_eq!(limit_from_fake_cgroups(version_1, &[(file, "600\n")]), Some(600));
         assert_eq!(
-            memory_limit_for(version_1, &[(file, "9223372036854771712\n")]),
+            limit_from_fake_cgroups(version_1, &[(file, "9223372036854771712\n")]),
             Some(8192)
         );
         assert_eq!(memory_limit(Path::new("/nonexistent")), None);
@@ -112,6 +112,6 @@ mod tests {
     #[test]
     fn usage_includes_allocated_memory() {
         let allocated = std::hint::black_box(vec![1_u8; 16 << 20]);
-        assert!(MemoryUsage::open().bytes().unwrap() >= allocated.len() as u64);
+        assert!(MemoryUsageReader::open().bytes().unwrap() >= allocated.len() as u64);
     }
 }

@@ -19,7 +19,7 @@ pub struct CapacityStats {
     bans_dropped: u64,
     bucket_levels_dropped: u64,
     /// The denials for lack of capacity, for each rule with a bucket, concurrency limit, queue or ban.
-    overflow_denials: Vec<(String, u64)>,
+    capacity_denials_by_rule: Vec<(String, u64)>,
 }
 
 impl CapacityStats {
@@ -35,7 +35,7 @@ impl CapacityStats {
             "capacity_losses",
             &["cause"],
             "Events in which a [bound of the node](scaling.md#when-a-bound-is-reached) cost accuracy",
-            |it, to| to.each(&it.drops_by_cause),
+            |it, to| to.emit_per_label(&it.drops_by_cause),
         ),
         counter("bans_issued", &[], "Bans issued by this node", |it, to| {
             to.one(it.bans_issued);
@@ -56,7 +56,7 @@ impl CapacityStats {
             "rule_overflow_denied",
             &["rule"],
             "Requests denied by a rule with a bucket, concurrency limit, queue or ban because there was no room for their key",
-            |it, to| to.each(&it.overflow_denials),
+            |it, to| to.emit_per_label(&it.capacity_denials_by_rule),
         ),
     ];
 
@@ -78,7 +78,7 @@ impl CapacityStats {
             bans_issued: bans.issued,
             bans_dropped: bans.dropped,
             bucket_levels_dropped: limiter.counters().bucket_levels_dropped(),
-            overflow_denials: overflow_denials.collect(),
+            capacity_denials_by_rule: overflow_denials.collect(),
         }
     }
 }
@@ -98,20 +98,25 @@ pub(super) fn detect(
     let table_full = Problem::TableFull {
         largest_rule: largest_rule.clone(),
     };
-    events.track(table_full, lost_counters);
+    events.raise_if_increased(table_full, lost_counters);
     for (problem, loss) in [
-        (Problem::CountsMerged { largest_rule }, CapacityLoss::CountMerged),
+        (
+            Problem::CountsMerged { largest_rule },
+            CapacityLoss::EvictedCountMerged,
+        ),
         (Problem::TooManyWindows, CapacityLoss::WindowRejected),
         (Problem::CountSaturated, CapacityLoss::CountSaturated),
         (Problem::TooManyReplicas, CapacityLoss::ReplicaIgnored),
         (Problem::TooManyMembers, CapacityLoss::MemberIgnored),
         (Problem::SendQueueFull, CapacityLoss::FrameDropped),
     ] {
-        events.track(problem, total(loss));
+        events.raise_if_increased(problem, total(loss));
     }
-    events.track(Problem::BansDropped, limiter.ban_stats().dropped);
-    events.track(Problem::BucketsDropped, counters.bucket_levels_dropped());
-    let overflowing = decisions.iter().flat_map(|counts| counts.overflowing_rules(now));
+    events.raise_if_increased(Problem::BansDropped, limiter.ban_stats().dropped);
+    events.raise_if_increased(Problem::BucketsDropped, counters.bucket_levels_dropped());
+    let overflowing = decisions
+        .iter()
+        .flat_map(|counts| counts.rules_over_key_capacity(now));
     let rules: BTreeSet<_> = overflowing.collect();
     (!rules.is_empty()).then(|| Problem::KeysOverflow {
         rules: join_names(rules.into_iter()),

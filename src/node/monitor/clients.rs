@@ -23,8 +23,8 @@ impl Monitor {
                 .iter()
                 .map(|counts| counts.totals())
             {
-                answer.admitted += totals.admitted;
-                answer.denied += totals.denied;
+                answer.admitted_request_total += totals.admitted;
+                answer.denied_request_total += totals.denied;
             }
             answer
         });
@@ -39,7 +39,7 @@ impl Monitor {
         while let Some(inquiry) = inquiries.recv().await {
             let mut answer = self.answer_survey(inquiry.question.clone()).await;
             if inquiry.question.new_override.is_some() {
-                answer.is_override_rejected |= self.cluster.save_client_changes().await.is_err();
+                answer.is_override_rejected |= self.cluster.save_client_overrides().await.is_err();
             }
             if self.cluster.answer_survey(inquiry, answer).await.is_err() {
                 return;
@@ -54,8 +54,8 @@ impl Monitor {
             let rules = join_names(rules.into_iter());
             problems.push(Problem::ClientLimitsNotEnforced { rules });
         }
-        let peers = self.cluster.peers_without_client_records();
-        if !peers.is_empty() && (clients.needs_tracking() || clients.has_overrides(now)) {
+        let peers = self.cluster.peers_without_client_sync();
+        if !peers.is_empty() && (clients.has_client_tracking_rules() || clients.has_overrides(now)) {
             let peers = join_names(peers.iter().map(|peer| peer.node.to_string()));
             problems.push(Problem::PeersIgnoreClients { peers });
         }

@@ -18,7 +18,7 @@ use crate::peers::{self, Incarnation, NodeState, NodeView};
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
 
 /// Over-admission above this fraction of the limit is reported. The alert uses the same value.
-const EXCESS_RATIO_MAX: f64 = 0.05;
+const OVER_ADMISSION_RATIO_MAX: f64 = 0.05;
 
 /// A node's view of its cluster.
 #[derive(Clone, Debug, Default)]
@@ -27,21 +27,21 @@ pub struct ClusterState {
     /// The active sync mode of this node.
     pub mode: Option<SyncMode>,
     /// Whether a newer process has this node's ID.
-    pub is_superseded: bool,
-    /// The other nodes that [`peers::current`] returns.
+    pub is_node_superseded: bool,
+    /// The other nodes that [`peers::current_peers`] returns.
     pub peers: Vec<NodeView>,
     /// The peers whose consumers or credentials differ from those of this node.
-    pub credential_mismatches: BTreeSet<Incarnation>,
+    pub credential_mismatch_peers: BTreeSet<Incarnation>,
     /// Whether each node that has taken part in bounded mode still has a share of the limits.
-    pub has_share: BTreeMap<Incarnation, bool>,
+    pub has_share_by_node: BTreeMap<Incarnation, bool>,
     /// Whether discovery lists other nodes, but none is a live peer.
-    pub is_alone: bool,
+    pub is_node_isolated: bool,
     /// The discovery names that do not resolve, with the errors.
-    pub unresolved_names: Vec<(String, String)>,
+    pub unresolved_discovery_names: Vec<(String, String)>,
     /// The number of roster members.
     pub roster_size: u64,
     /// The number of unreachable roster members.
-    pub unreachable_members: u64,
+    pub unreachable_member_count: u64,
     /// The limits that a key exceeded in their last completed window.
     pub exceeded_limits: Vec<ExceededLimit>,
 }
@@ -56,27 +56,27 @@ pub struct ExceededLimit {
     /// The sync mode of the window.
     pub mode: SyncMode,
     /// The largest excess of a key, as a fraction of the limit.
-    pub excess_ratio: f64,
+    pub over_admission_ratio: f64,
 }
 
 impl ClusterState {
     pub(super) fn read(this: &ReplicaId, cluster: &ClusterHandle, limiter: &Limiter) -> Self {
         let (status, members) = (cluster.status(), cluster.members());
-        let views = peers::views(this, &members, &status);
+        let views = peers::peer_views(this, &members, &status);
         let has_live_peer = views.iter().any(|peer| peer.state == NodeState::Live);
-        let current = peers::current(&peers::incarnation(this), &views, &peers::departed(&members));
+        let current = peers::current_peers(&peers::incarnation(this), &views, &peers::departed(&members));
         let names = status.discovery.names.iter();
         let unresolved = names.filter_map(|name| Some((name.name.clone(), name.error.clone()?)));
         Self {
             mode: Some(limiter.mode()),
-            is_superseded: cluster.superseded(),
+            is_node_superseded: cluster.superseded(),
             peers: current,
-            credential_mismatches: credential_mismatches(&members, &cluster.credentials_digests()),
-            has_share: has_share(&members),
-            is_alone: status.discovery.addresses > 1 && !has_live_peer,
-            unresolved_names: unresolved.collect(),
+            credential_mismatch_peers: credential_mismatches(&members, &cluster.credentials_digests()),
+            has_share_by_node: has_share_by_node(&members),
+            is_node_isolated: status.discovery.addresses > 1 && !has_live_peer,
+            unresolved_discovery_names: unresolved.collect(),
             roster_size: status.escrow.members,
-            unreachable_members: status.escrow.members_missing,
+            unreachable_member_count: status.escrow.members_missing,
             exceeded_limits: exceeded_limits(&status.audit, limiter),
         }
     }
@@ -85,18 +85,18 @@ impl ClusterState {
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         // Peers ignore a superseded node, which explains everything else that it sees.
-        if self.is_superseded {
+        if self.is_node_superseded {
             return vec![Problem::DuplicateNodeId];
         }
         let (dead, live): (Vec<_>, Vec<_>) =
             self.peers.iter().partition(|peer| peer.state == NodeState::Dead);
         let unreachable = dead.into_iter().map(|peer| self.unreachable_problem(peer));
         let mut problems: Vec<_> = unreachable.collect();
-        problems.extend(self.mismatches(&live));
-        let unresolved = self.unresolved_names.iter().cloned();
+        problems.extend(self.peer_mismatch_problems(&live));
+        let unresolved = self.unresolved_discovery_names.iter().cloned();
         problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound { name, why }));
-        problems.extend(self.is_alone.then_some(Problem::Alone));
-        let (missing, members) = (self.unreachable_members, self.roster_size);
+        problems.extend(self.is_node_isolated.then_some(Problem::Alone));
+        let (missing, members) = (self.unreachable_member_count, self.roster_size);
         problems.extend((missing > 0).then_some(Problem::MemberMissing { missing, members }));
         problems.extend(self.exceeded_limits.iter().filter_map(ExceededLimit::problem));
         problems
@@ -104,7 +104,7 @@ impl ClusterState {
 
     fn unreachable_problem(&self, peer: &NodeView) -> Problem {
         let node = peer.node_id.clone();
-        match self.has_share.get(&peer.incarnation()).copied() {
+        match self.has_share_by_node.get(&peer.incarnation()).copied() {
             Some(false) => Problem::NodeGivenUp { node },
             has_share => Problem::NodeSilent {
                 node,
@@ -116,7 +116,7 @@ impl ClusterState {
     }
 
     /// Compares the configuration, clock and sync mode of the `live` peers with those of this node.
-    fn mismatches(&self, live: &[&NodeView]) -> Vec<Problem> {
+    fn peer_mismatch_problems(&self, live: &[&NodeView]) -> Vec<Problem> {
         let names = |differs: &dyn Fn(&NodeView) -> bool| -> Vec<_> {
             let differing = live.iter().filter(|peer| differs(peer));
             differing.map(|peer| peer.node_id.clone()).collect()
@@ -126,7 +126,7 @@ impl ClusterState {
         if !peers.is_empty() {
             problems.push(Problem::ConfigurationDiffers { peers });
         }
-        let peers = names(&|peer| self.credential_mismatches.contains(&peer.incarnation()));
+        let peers = names(&|peer| self.credential_mismatch_peers.contains(&peer.incarnation()));
         if !peers.is_empty() {
             let peers = join_names(peers.into_iter());
             problems.push(Problem::CredentialsDiffer { peers });
@@ -152,11 +152,11 @@ impl ClusterState {
 
 impl ExceededLimit {
     fn problem(&self) -> Option<Problem> {
-        (self.mode != SyncMode::Local && self.excess_ratio > EXCESS_RATIO_MAX).then(|| {
+        (self.mode != SyncMode::Local && self.over_admission_ratio > OVER_ADMISSION_RATIO_MAX).then(|| {
             Problem::LimitExceeded {
                 rule: self.rule.clone(),
                 period: self.period.clone(),
-                percent: (self.excess_ratio * 100.0).round() as u64,
+                percent: (self.over_admission_ratio * 100.0).round() as u64,
             }
         })
     }
@@ -188,7 +188,7 @@ fn exceeded_limits(audit: &AuditReport, limiter: &Limiter) -> Vec<ExceededLimit>
             rule: rule.name.clone(),
             period: period.to_string(),
             mode: window.mode,
-            excess_ratio: (window.most - window.limit) as f64 / window.limit.max(1) as f64,
+            over_admission_ratio: (window.most - window.limit) as f64 / window.limit.max(1) as f64,
         })
     });
     named.collect()
@@ -208,7 +208,7 @@ fn credential_mismatches(members: &[Member], digests: &BTreeMap<ReplicaId, Strin
     others.map(|member| peers::incarnation(&member.replica)).collect()
 }
 
-fn has_share(members: &[Member]) -> BTreeMap<Incarnation, bool> {
+fn has_share_by_node(members: &[Member]) -> BTreeMap<Incarnation, bool> {
     let this = members.iter().find(|member| member.is_self);
     let Some(roster) = this.and_then(|this| this.attributes.roster.as_ref()) else {
         return BTreeMap::new();

@@ -18,7 +18,7 @@ pub struct LeaseStats {
     /// The reason and the node ID for each peer with which leases do not work.
     degraded_peers: Vec<(Degradation, String)>,
     /// The IDs of the peers that use the lease protocol of version 0.3.0.
-    outdated_peers: Vec<String>,
+    old_protocol_peers: Vec<String>,
     /// The recent lease timeouts, stalls, lags and takeovers on this node.
     recent_problems: Vec<Problem>,
 }
@@ -33,7 +33,7 @@ impl LeaseStats {
             |it, to| {
                 for link in &it.health.links {
                     if let Some(round_trip) = link.round_trip {
-                        to.labeled([link.peer.node.as_str()], round_trip.as_secs_f64());
+                        to.emit_labeled([link.peer.node.as_str()], round_trip.as_secs_f64());
                     }
                 }
             },
@@ -44,7 +44,7 @@ impl LeaseStats {
             "1 for each live peer with which leases do not work, so that a burst can exceed a limit",
             |it, to| {
                 for (reason, peer) in &it.degraded_peers {
-                    to.labeled([peer.as_str(), reason.label()], true);
+                    to.emit_labeled([peer.as_str(), reason.label()], true);
                 }
             },
         ),
@@ -64,13 +64,13 @@ impl LeaseStats {
             "lease_stalls",
             &[],
             "Stalls of this node after which it gave up its leases",
-            |it, to| to.one(it.health.stalls()),
+            |it, to| to.one(it.health.stall_count()),
         ),
         counter(
             "gossip_lags",
             &[],
             "Periods in which this node read its peers' datagrams late, and left its keys to another arbiter",
-            |it, to| to.one(it.health.lags()),
+            |it, to| to.one(it.health.lag_count()),
         ),
     ];
 
@@ -105,15 +105,15 @@ impl LeaseStats {
                 reason: Degradation::Timeouts,
                 peers: String::new(),
             },
-            LeaseIncident::Stall => Problem::Stalled,
-            LeaseIncident::Lag => Problem::Lagging,
-            LeaseIncident::Takeover(peer) => Problem::Takeover {
+            LeaseIncident::NodeStalled => Problem::Stalled,
+            LeaseIncident::NodeLagged => Problem::Lagging,
+            LeaseIncident::ArbiterTakeover(peer) => Problem::Takeover {
                 peer: peer.to_string(),
             },
         });
         Self {
             degraded_peers: degraded.collect(),
-            outdated_peers: outdated.map(|link| link.peer.node.to_string()).collect(),
+            old_protocol_peers: outdated.map(|link| link.peer.node.to_string()).collect(),
             recent_problems: events.collect(),
             health,
         }
@@ -135,8 +135,8 @@ impl LeaseStats {
             events.retain(|event| matches!(event, Problem::Stalled | Problem::Lagging));
         }
         let mut problems: Vec<_> = by_reason.into_iter().map(problem).chain(events).collect();
-        if !self.outdated_peers.is_empty() {
-            let peers = join_names(self.outdated_peers.into_iter());
+        if !self.old_protocol_peers.is_empty() {
+            let peers = join_names(self.old_protocol_peers.into_iter());
             problems.push(Problem::PeersHaveOldLeases { peers });
         }
         problems

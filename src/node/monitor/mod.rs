@@ -34,7 +34,7 @@ pub use self::cluster::{ClusterState, ExceededLimit, periods_by_id};
 pub use self::leases::LeaseStats;
 
 /// The interval at which problems are logged and published to peers.
-const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+const PROBLEM_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The inputs of the monitor that come from the proxy, the rate limit service or an embedding application.
 #[derive(Default)]
@@ -47,7 +47,7 @@ pub struct MonitorSources {
     /// Detects further problems. Called every second, and for each status request and scrape.
     pub detect_problems: Option<Box<dyn Fn() -> Vec<Problem> + Send + Sync>>,
     /// Returns the longest time that a call from Envoy may wait for a lease, if the node has limits for such calls.
-    pub service_lease_wait: Option<Box<dyn Fn() -> Option<Duration> + Send + Sync>>,
+    pub rls_lease_wait_max: Option<Box<dyn Fn() -> Option<Duration> + Send + Sync>>,
 }
 
 /// Detects, logs and publishes the problems of one node.
@@ -55,7 +55,7 @@ pub struct Monitor {
     replica: ReplicaId,
     limiter: Arc<Limiter>,
     cluster: Arc<ClusterHandle>,
-    lease_wait: Duration,
+    lease_wait_max: Duration,
     sources: MonitorSources,
     problem_set: Problems,
     split_detector: Mutex<SplitDetector>,
@@ -72,7 +72,7 @@ impl Monitor {
             for problem in it.problems() {
                 *counts.entry(problem.code()).or_default() += 1;
             }
-            to.each(&Vec::from_iter(counts));
+            to.emit_per_label(&Vec::from_iter(counts));
         },
     )];
 
@@ -87,7 +87,7 @@ impl Monitor {
             replica,
             limiter,
             cluster,
-            lease_wait: config.sync.confirmation_wait,
+            lease_wait_max: config.sync.confirmation_wait,
             sources,
             problem_set: Problems::default(),
             split_detector: Mutex::default(),
@@ -103,7 +103,7 @@ impl Monitor {
     /// Returns the problems that only this node can see, and which it therefore publishes.
     #[must_use]
     pub fn local_problems(&self) -> Vec<Problem> {
-        self.add_raised_problems(self.detect())
+        self.add_raised_problems(self.detect_problems())
     }
 
     /// Returns the problems in this node's view of the cluster.
@@ -140,9 +140,9 @@ impl Monitor {
     /// Returns a snapshot of the health of the lease protocol.
     #[must_use]
     pub fn lease_stats(&self) -> LeaseStats {
-        let service_wait = self.sources.service_lease_wait.as_ref().and_then(|wait| wait());
-        let waits = (self.lease_wait, service_wait);
-        let old_peers = self.cluster.peers_without_client_records();
+        let service_wait = self.sources.rls_lease_wait_max.as_ref().and_then(|wait| wait());
+        let waits = (self.lease_wait_max, service_wait);
+        let old_peers = self.cluster.peers_without_client_sync();
         let health = self.cluster.lease_health();
         LeaseStats::new(health, &old_peers, waits, &self.limiter, wall_clock())
     }
@@ -158,15 +158,15 @@ impl Monitor {
         // Raised problems are logged by their own sets.
         let logged = Problems::default();
         let mut published = problem::encode::<Problem>(&[]);
-        let mut ticks = tokio::time::interval(REPORT_INTERVAL);
+        let mut ticks = tokio::time::interval(PROBLEM_REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             if self.cluster.has_stopped() {
                 return;
             }
-            let detected = self.detect();
-            logged.replace([self.relevant_cluster_problems(), detected.clone()].concat());
+            let detected = self.detect_problems();
+            logged.replace_all([self.relevant_cluster_problems(), detected.clone()].concat());
             let mut local = self.add_raised_problems(detected);
             // The published list is bounded.
             local.sort_by_cached_key(|problem| Reverse(problem.finding("").urgency));
@@ -179,7 +179,7 @@ impl Monitor {
     }
 
     /// Polls the limiter and the `MonitorSources` for new local problems.
-    fn detect(&self) -> Vec<Problem> {
+    fn detect_problems(&self) -> Vec<Problem> {
         let (rules, now) = (self.limiter.rules(), wall_clock());
         let mut problems = self.lease_stats().problems();
         let decisions = &self.sources.decision_counts;
@@ -203,7 +203,7 @@ impl Monitor {
         let (status, members) = (self.cluster.status(), self.cluster.members());
         let live_peers = members.iter().filter(|member| member.is_staying_peer()).count();
         let mut rejections = self.split_detector.lock().unwrap_or_else(PoisonError::into_inner);
-        let rejected = SplitDetector::rejected_total(&status);
+        let rejected = SplitDetector::count_rejected_datagrams(&status);
         rejections.is_split(rejected, status.discovery.addresses, live_peers, now)
     }
 

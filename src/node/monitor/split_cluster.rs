@@ -6,10 +6,10 @@ use weir_cluster::ClusterStatus;
 use weir_core::UnixMillis;
 
 /// The reasons for dropping a datagram of a node with another key or cluster ID.
-const DROP_REASONS: [&str; 4] = ["unknown_key", "bad_tag", "protection_mismatch", "wrong_cluster"];
+const SPLIT_DROP_REASONS: [&str; 4] = ["unknown_key", "bad_tag", "protection_mismatch", "wrong_cluster"];
 
 /// How long a rejected datagram counts as recent. Nodes contact their seeds several times within this period.
-const RECENT_DROP_PERIOD: Duration = Duration::from_secs(60);
+const DATAGRAM_DROP_RECENCY: Duration = Duration::from_secs(60);
 
 /// Detects a split cluster from the datagrams that this node could not decrypt.
 #[derive(Default)]
@@ -19,8 +19,8 @@ pub(super) struct SplitDetector {
 }
 
 impl SplitDetector {
-    pub(super) fn rejected_total(status: &ClusterStatus) -> u64 {
-        DROP_REASONS
+    pub(super) fn count_rejected_datagrams(status: &ClusterStatus) -> u64 {
+        SPLIT_DROP_REASONS
             .iter()
             .map(|reason| status.transport.dropped_for(reason))
             .sum()
@@ -36,7 +36,7 @@ impl SplitDetector {
         now: UnixMillis,
     ) -> bool {
         if total > self.rejected_datagrams {
-            (self.rejected_datagrams, self.suspect_until) = (total, Some(now.plus(RECENT_DROP_PERIOD)));
+            (self.rejected_datagrams, self.suspect_until) = (total, Some(now.plus(DATAGRAM_DROP_RECENCY)));
         }
         // A node without peers reports that it is alone.
         live_peers > 0 && addresses > live_peers + 1 && self.suspect_until.is_some_and(|until| now < until)
@@ -54,7 +54,7 @@ mod tests {
         assert!(rejections.is_split(1, 4, 1, start));
         assert!(!rejections.is_split(1, 4, 3, start), "all seeds are peers");
         assert!(!rejections.is_split(1, 4, 0, start), "the node is alone");
-        assert!(rejections.is_split(1, 4, 2, UnixMillis(start.plus(RECENT_DROP_PERIOD).0 - 1)));
-        assert!(!rejections.is_split(1, 4, 2, start.plus(RECENT_DROP_PERIOD)));
+        assert!(rejections.is_split(1, 4, 2, UnixMillis(start.plus(DATAGRAM_DROP_RECENCY).0 - 1)));
+        assert!(!rejections.is_split(1, 4, 2, start.plus(DATAGRAM_DROP_RECENCY)));
     }
 }

@@ -11,8 +11,8 @@ use crate::protocol::http1::Violation;
 #[derive(Default)]
 pub(crate) struct ConnectionIo {
     /// The number of reads that returned data; `writes` is the same for writes.
-    reads: AtomicU32,
-    writes: AtomicU32,
+    read_count: AtomicU32,
+    write_count: AtomicU32,
     /// The number of bytes written, excluding replies to control frames; wraps.
     written_bytes: AtomicU64,
     /// Whether the last write would have blocked.
@@ -20,16 +20,16 @@ pub(crate) struct ConnectionIo {
     /// The written bytes that the client had not acknowledged when a write last blocked.
     unacked_bytes: AtomicU64,
     /// One more than the index of the first violation in [`Violation::ALL`]; zero for none.
-    violation: AtomicU8,
+    body_violation: AtomicU8,
     /// Whether a request body is in progress and a read is waiting for more of it.
     awaits_body: AtomicBool,
-    is_in_body: AtomicBool,
+    is_receiving_body: AtomicBool,
     /// The number of request body bytes received; wraps.
-    body_bytes: AtomicU64,
+    request_body_bytes: AtomicU64,
     is_lingering: AtomicBool,
     is_aborted: AtomicBool,
     /// The number of HTTP/2 control frames that count toward the flood limit. Useful traffic and elapsed time reduce it.
-    control_frame_debt: AtomicU32,
+    control_flood_count: AtomicU32,
     /// DATA frames sent since the flood guard last took the count.
     data_frames_sent: AtomicU32,
     /// The number of HTTP/2 streams that got no response. Answered streams and elapsed time reduce it.
@@ -38,23 +38,23 @@ pub(crate) struct ConnectionIo {
 
 impl ConnectionIo {
     /// Returns the number of reads that returned data; wraps.
-    pub(crate) fn reads(&self) -> u32 {
-        self.reads.load(Relaxed)
+    pub(crate) fn read_count(&self) -> u32 {
+        self.read_count.load(Relaxed)
     }
 
     /// Returns the number of reads and writes that transferred data; wraps.
     pub(crate) fn io_count(&self) -> u32 {
-        self.reads().wrapping_add(self.writes.load(Relaxed))
+        self.read_count().wrapping_add(self.write_count.load(Relaxed))
     }
 
     pub(crate) fn count_read(&self) {
-        add(&self.reads, 1);
+        add_to_counter(&self.read_count, 1);
     }
 
     /// Records a write of `bytes` bytes.
     pub(crate) fn count_write(&self, bytes: usize) {
         self.is_write_blocked.store(false, Relaxed);
-        add(&self.writes, 1);
+        add_to_counter(&self.write_count, 1);
         let written = self.written_bytes.load(Relaxed).wrapping_add(bytes as u64);
         self.written_bytes.store(written, Relaxed);
     }
@@ -66,7 +66,7 @@ impl ConnectionIo {
     }
 
     /// Subtracts `bytes` from the written total, because replies to control frames do not count as activity.
-    pub(crate) fn subtract_written(&self, bytes: usize) {
+    pub(crate) fn subtract_written_bytes(&self, bytes: usize) {
         let written = self.written_bytes.load(Relaxed).wrapping_sub(bytes as u64);
         self.written_bytes.store(written, Relaxed);
     }
@@ -90,15 +90,15 @@ impl ConnectionIo {
     }
 
     /// Returns the violation that failed the current request body, if any.
-    pub(crate) fn violation(&self) -> Option<Violation> {
-        let index = self.violation.load(Relaxed).checked_sub(1)?;
+    pub(crate) fn body_violation(&self) -> Option<Violation> {
+        let index = self.body_violation.load(Relaxed).checked_sub(1)?;
         Violation::ALL.get(usize::from(index)).copied()
     }
 
     /// Fails the current request body with `violation`, unless it has already failed.
     pub(crate) fn fail_body(&self, violation: Violation) {
-        if self.violation().is_none() {
-            self.violation.store(violation as u8 + 1, Relaxed);
+        if self.body_violation().is_none() {
+            self.body_violation.store(violation as u8 + 1, Relaxed);
         }
     }
 
@@ -108,25 +108,25 @@ impl ConnectionIo {
     }
 
     /// Returns whether a request body is in progress.
-    pub(crate) fn is_in_body(&self) -> bool {
-        self.is_in_body.load(Relaxed)
+    pub(crate) fn is_receiving_body(&self) -> bool {
+        self.is_receiving_body.load(Relaxed)
     }
 
     /// Records whether a request body is in progress, and whether a read is waiting for more of it.
     pub(crate) fn set_body_state(&self, is_in_body: bool, awaits_body: bool) {
-        self.is_in_body.store(is_in_body, Relaxed);
+        self.is_receiving_body.store(is_in_body, Relaxed);
         self.awaits_body.store(awaits_body, Relaxed);
     }
 
     /// Returns the number of request body bytes received; wraps.
-    pub(crate) fn body_bytes(&self) -> u64 {
-        self.body_bytes.load(Relaxed)
+    pub(crate) fn request_body_bytes(&self) -> u64 {
+        self.request_body_bytes.load(Relaxed)
     }
 
     /// Records that `bytes` bytes of a request body were received.
     pub(crate) fn count_body(&self, bytes: usize) {
-        let sum = self.body_bytes().wrapping_add(bytes as u64);
-        self.body_bytes.store(sum, Relaxed);
+        let sum = self.request_body_bytes().wrapping_add(bytes as u64);
+        self.request_body_bytes.store(sum, Relaxed);
     }
 
     /// Returns whether the response has been sent and further input is being discarded.
@@ -155,27 +155,27 @@ impl ConnectionIo {
     }
 
     /// Returns the number of HTTP/2 control frames that count toward the flood limit.
-    pub(crate) fn control_frame_debt(&self) -> u32 {
-        self.control_frame_debt.load(Relaxed)
+    pub(crate) fn control_flood_count(&self) -> u32 {
+        self.control_flood_count.load(Relaxed)
     }
 
-    pub(crate) fn set_control_debt(&self, debt: u32) {
-        self.control_frame_debt.store(debt, Relaxed);
+    pub(crate) fn set_control_flood_count(&self, debt: u32) {
+        self.control_flood_count.store(debt, Relaxed);
     }
 
     /// Subtracts `count` from the flood counts of control frames and unanswered streams, as time passes.
     pub(crate) fn decay_flood_counts(&self, count: u32) {
-        self.set_control_debt(self.control_frame_debt().saturating_sub(count));
-        self.reduce_unanswered(count);
+        self.set_control_flood_count(self.control_flood_count().saturating_sub(count));
+        self.subtract_unanswered_streams(count);
     }
 
     /// Counts DATA frames sent to the client, which may answer each with control frames.
     pub(crate) fn count_data_frames(&self, frames: u32) {
-        add(&self.data_frames_sent, frames);
+        add_to_counter(&self.data_frames_sent, frames);
     }
 
     /// Returns the DATA frames sent since the last call.
-    pub(crate) fn take_data_frames(&self) -> u32 {
+    pub(crate) fn take_data_frame_count(&self) -> u32 {
         self.data_frames_sent.swap(0, Relaxed)
     }
 
@@ -184,22 +184,22 @@ impl ConnectionIo {
         self.unanswered_streams.load(Relaxed)
     }
 
-    pub(crate) fn count_streams(&self, streams: u32) {
-        add(&self.unanswered_streams, streams);
+    pub(crate) fn add_unanswered_streams(&self, streams: u32) {
+        add_to_counter(&self.unanswered_streams, streams);
     }
 
     /// Records that a stream got its response headers. This also discounts another unanswered stream, so a client may cancel
     /// half of its requests at any rate.
     pub(crate) fn count_answered_stream(&self) {
-        self.reduce_unanswered(2);
+        self.subtract_unanswered_streams(2);
     }
 
-    fn reduce_unanswered(&self, streams: u32) {
+    fn subtract_unanswered_streams(&self, streams: u32) {
         self.unanswered_streams
             .store(self.unanswered_streams().saturating_sub(streams), Relaxed);
     }
 }
 
-fn add(count: &AtomicU32, amount: u32) {
+fn add_to_counter(count: &AtomicU32, amount: u32) {
     count.store(count.load(Relaxed).wrapping_add(amount), Relaxed);
 }

@@ -13,7 +13,7 @@ pub(crate) struct WorkerListener {
     /// The listener's index in the worker's configuration, or in the last one that included it.
     index: Cell<usize>,
     /// The last configuration that included the listener, set once it is removed. Requests on its remaining connections use it.
-    last_config: OnceCell<Rc<WorkerConfig>>,
+    config_before_removal: OnceCell<Rc<WorkerConfig>>,
 }
 
 impl WorkerListener {
@@ -33,7 +33,7 @@ impl WorkerListener {
                 Rc::new(Self {
                     bound_listener: Arc::clone(listening),
                     index: Cell::default(),
-                    last_config: OnceCell::new(),
+                    config_before_removal: OnceCell::new(),
                 })
             });
             listener.index.set(index);
@@ -42,7 +42,7 @@ impl WorkerListener {
         let updated: Vec<_> = updated.collect();
         for old in existing {
             if !updated.iter().any(|found| Rc::ptr_eq(found, old)) {
-                old.last_config.get_or_init(|| Rc::clone(previous));
+                old.config_before_removal.get_or_init(|| Rc::clone(previous));
             }
         }
         updated
@@ -54,12 +54,12 @@ impl WorkerListener {
     }
 
     /// Returns the configuration that requests use if the listener has been removed from the active one.
-    pub(crate) fn last_config(&self) -> Option<&Rc<WorkerConfig>> {
-        self.last_config.get()
+    pub(crate) fn config_before_removal(&self) -> Option<&Rc<WorkerConfig>> {
+        self.config_before_removal.get()
     }
 
     /// Returns whether a reload has removed the listener.
     pub(crate) fn is_removed(&self) -> bool {
-        self.last_config.get().is_some()
+        self.config_before_removal.get().is_some()
     }
 }

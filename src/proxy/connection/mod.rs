@@ -22,10 +22,10 @@ use http::HeaderMap;
 use weir_node::admission::Slots;
 
 use crate::connection::worker::Worker;
-use crate::protocol::body::{UploadMonitor, Uploads};
+use crate::protocol::body::{ActiveUploads, UploadMonitor};
 use crate::protocol::headers::forwarded::ClientPeer;
 use crate::protocol::http1::Violation;
-use crate::protocol::http2::{RecentValues, detach_values};
+use crate::protocol::http2::{RecentValues, reallocate_header_values};
 use crate::runtime::memory_budget::Pressure;
 use crate::state::connection_limit::ClientPermit;
 use crate::state::generation::WorkerConfig;
@@ -36,11 +36,11 @@ use timeouts::{ActivityTracker, TimeoutStatus, TimeoutTicks};
 
 /// The estimated buffer sizes of a blocked body, of incomplete request headers, and of an idle connection. They only rank
 /// connections and size one round of load shedding; the next memory sample shows the real effect.
-const BLOCKED_BODY_BYTES: u64 = 128 << 10;
-const PARTIAL_HEAD_BYTES: u64 = 64 << 10;
-const IDLE_CONNECTION_BYTES: u64 = 16 << 10;
+const BLOCKED_BODY_ESTIMATED_BYTES: u64 = 128 << 10;
+const PARTIAL_HEAD_ESTIMATED_BYTES: u64 = 64 << 10;
+const IDLE_CONNECTION_ESTIMATED_BYTES: u64 = 16 << 10;
 /// One in this many HTTP/2 responses of a connection adds all its header values to the HPACK table.
-const HPACK_INDEX_ALL_INTERVAL: u32 = 256;
+const RESPONSES_PER_FULL_HPACK_INDEXING: u32 = 256;
 
 /// A command from the worker to a connection. Later variants override earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +49,7 @@ pub(super) enum Signal {
     Serve,
     /// Ask the client to use another connection for further requests, without failing any: with a GOAWAY in HTTP/2, and with
     /// the next response in HTTP/1.
-    WindDown,
+    DiscourageReuse,
     /// Finish the requests in flight, then close.
     Drain,
     /// Close immediately, for example because no complete request arrived in time.
@@ -66,7 +66,7 @@ pub(super) struct Connection {
     peer: OnceCell<Box<ClientPeer>>,
     signal: Cell<Signal>,
     waker: RefCell<Option<Waker>>,
-    in_flight: Cell<u32>,
+    requests_in_flight: Cell<u32>,
     /// The number of responses started.
     response_count: Cell<u32>,
     recent_header_values: OnceCell<Box<RecentValues>>,
@@ -74,12 +74,12 @@ pub(super) struct Connection {
     io_state: Arc<ConnectionIo>,
     tunnel: RefCell<Option<Box<Tunnel>>>,
     /// The HTTP/2 request bodies in progress.
-    uploads: Rc<Uploads>,
+    uploads: Rc<ActiveUploads>,
     /// The buffered bytes of HTTP/2 request bodies that wait for their upstreams.
-    upload_bytes: Cell<usize>,
+    buffered_upload_bytes: Cell<usize>,
     /// Whether the current HTTP/1 request is waiting for a rate limit decision.
     pub(super) is_request_queued: Cell<bool>,
-    queued_bytes: Cell<usize>,
+    queued_request_bytes: Cell<usize>,
     /// Whether all requests so far may have come from an untrusted proxy.
     pub(super) may_be_untrusted_proxy: Cell<bool>,
     /// The upstream connection that is pinned to this client, if any.
@@ -90,7 +90,7 @@ pub(super) struct Connection {
 pub(super) struct Tunnel {
     /// `None` if there is no upstream connection to take over.
     pub(super) upstream: Option<TunnelStream>,
-    pub(super) _in_flight: RequestGuard,
+    pub(super) _request_guard: RequestGuard,
 }
 
 impl Connection {
@@ -109,15 +109,15 @@ impl Connection {
             peer: OnceCell::new(),
             signal: Cell::new(Signal::Serve),
             waker: RefCell::new(None),
-            in_flight: Cell::new(0),
+            requests_in_flight: Cell::new(0),
             response_count: Cell::new(0),
             recent_header_values: OnceCell::new(),
             io_state: Arc::default(),
             tunnel: RefCell::new(None),
-            uploads: Rc::new(Uploads::new(discard_timeout)),
-            upload_bytes: Cell::new(0),
+            uploads: Rc::new(ActiveUploads::new(discard_timeout)),
+            buffered_upload_bytes: Cell::new(0),
             is_request_queued: Cell::new(false),
-            queued_bytes: Cell::new(0),
+            queued_request_bytes: Cell::new(0),
             may_be_untrusted_proxy: Cell::new(true),
             pinned_upstream: Rc::default(),
         }
@@ -138,7 +138,7 @@ impl Connection {
     /// Returns the configuration for a new request: the current one, or the last one that included this connection's listener.
     pub(super) fn config(&self) -> Rc<WorkerConfig> {
         let plan = self.worker.config();
-        self.listener.last_config().cloned().unwrap_or(plan)
+        self.listener.config_before_removal().cloned().unwrap_or(plan)
     }
 
     pub(super) fn peer(&self) -> &ClientPeer {
@@ -164,8 +164,8 @@ impl Connection {
     }
 
     /// Returns the number of requests whose responses have not ended.
-    pub(super) fn in_flight(&self) -> u32 {
-        self.in_flight.get()
+    pub(super) fn requests_in_flight(&self) -> u32 {
+        self.requests_in_flight.get()
     }
 
     /// Whether the connection closes after its requests in flight.
@@ -174,7 +174,7 @@ impl Connection {
     }
 
     /// Wakes the connection's task, unless it is the task that `cx` belongs to.
-    pub(super) fn wake_unless_current(&self, cx: &Context<'_>) {
+    pub(super) fn wake_unless_current_task(&self, cx: &Context<'_>) {
         let waker = self.waker.borrow();
         let others = waker.iter().filter(|waker| !waker.will_wake(cx.waker()));
         others.for_each(Waker::wake_by_ref);
@@ -187,8 +187,11 @@ impl Connection {
 
     /// Counts this connection toward its client's limit. Returns `None` if the client has too many. A trusted proxy
     /// represents many clients, and has no limit.
-    pub(super) fn take_client_slot(&self) -> Option<Option<ClientPermit>> {
-        let slots = self.worker.client_slots().filter(|_| !self.peer().is_trusted);
+    pub(super) fn acquire_client_permit(&self) -> Option<Option<ClientPermit>> {
+        let slots = self
+            .worker
+            .client_connection_limit()
+            .filter(|_| !self.peer().is_trusted);
         match slots {
             None => Some(None),
             Some(slots) => slots.try_acquire(self.peer().address).map(Some),
@@ -199,7 +202,7 @@ impl Connection {
     pub(super) fn check_timeouts(&self, timeouts: &TimeoutTicks) {
         let now = self.worker.tick_clock.now();
         self.uploads.check_rates(timeouts.body, timeouts.body_bytes_min);
-        if self.in_flight.get() == 0 && !self.uploads.is_empty() {
+        if self.requests_in_flight.get() == 0 && !self.uploads.is_empty() {
             // An HTTP/2 upload that outlasts its response keeps the connection from being idle.
             self.activity.end_request(&self.io_state, now);
         }
@@ -207,12 +210,15 @@ impl Connection {
         if self.is_draining() {
             timeouts.discard_input = timeouts.discard_while_draining;
         }
-        let in_flight = self.in_flight.get();
-        match self.activity.check(&self.io_state, in_flight, now, &timeouts) {
+        let in_flight = self.requests_in_flight.get();
+        match self
+            .activity
+            .check_timeouts(&self.io_state, in_flight, now, &timeouts)
+        {
             // Polling a blocked connection records how much the client has received.
             TimeoutStatus::Active if self.io_state.is_write_blocked() => self.wake(),
             // Its upload window may grow again.
-            TimeoutStatus::Active if self.upload_bytes.get() > 0 => self.wake(),
+            TimeoutStatus::Active if self.buffered_upload_bytes.get() > 0 => self.wake(),
             TimeoutStatus::Active => {}
             TimeoutStatus::Idle => self.signal(Signal::Drain),
             TimeoutStatus::Expired => self.abort(),
@@ -230,17 +236,17 @@ impl Connection {
     }
 
     /// Records the bytes of HTTP/2 request bodies that wait for their upstreams.
-    pub(super) fn set_upload_bytes(&self, bytes: usize) {
-        let before = self.upload_bytes.replace(bytes);
-        self.worker.memory().change_upload_bytes(before, bytes);
+    pub(super) fn set_buffered_upload_bytes(&self, bytes: usize) {
+        let before = self.buffered_upload_bytes.replace(bytes);
+        self.worker.memory().update_buffered_upload_bytes(before, bytes);
     }
 
     /// Records the bytes that are buffered for requests that are not being forwarded yet.
     #[inline]
-    pub(super) fn set_queued_bytes(&self, bytes: usize) {
-        let before = self.queued_bytes.replace(bytes);
+    pub(super) fn set_queued_request_bytes(&self, bytes: usize) {
+        let before = self.queued_request_bytes.replace(bytes);
         if before != bytes {
-            self.worker.memory().change_waiting_bytes(before, bytes);
+            self.worker.memory().update_waiting_body_bytes(before, bytes);
         }
     }
 
@@ -251,12 +257,13 @@ impl Connection {
             return 0;
         }
         let writes = u32::from(io_state.is_write_blocked());
-        let responses = self.activity.blocked_responses().max(writes);
-        let requests = u32::from(io_state.is_in_body() && !io_state.awaits_body());
-        let blocked = u64::from(responses + requests) * BLOCKED_BODY_BYTES + self.upload_bytes.get() as u64;
-        match self.in_flight.get() {
-            0 if self.activity.has_read_since_request(io_state) => blocked + PARTIAL_HEAD_BYTES,
-            0 => blocked + IDLE_CONNECTION_BYTES,
+        let responses = self.activity.blocked_response_count().max(writes);
+        let requests = u32::from(io_state.is_receiving_body() && !io_state.awaits_body());
+        let blocked = u64::from(responses + requests) * BLOCKED_BODY_ESTIMATED_BYTES
+            + self.buffered_upload_bytes.get() as u64;
+        match self.requests_in_flight.get() {
+            0 if self.activity.has_read_since_request(io_state) => blocked + PARTIAL_HEAD_ESTIMATED_BYTES,
+            0 => blocked + IDLE_CONNECTION_ESTIMATED_BYTES,
             _ => blocked,
         }
     }
@@ -268,8 +275,10 @@ impl Connection {
 
     /// Whether the next HTTP/2 response adds even its unique values to the HPACK table, so that later ones can refer to their
     /// header names.
-    pub(super) fn hpack_indexes_all(&self) -> bool {
-        self.response_count.get().is_multiple_of(HPACK_INDEX_ALL_INTERVAL)
+    pub(super) fn should_index_all_headers(&self) -> bool {
+        self.response_count
+            .get()
+            .is_multiple_of(RESPONSES_PER_FULL_HPACK_INDEXING)
     }
 
     pub(super) fn count_response(&self) {
@@ -278,20 +287,20 @@ impl Connection {
 
     /// Prepares an upstream's response headers for the HPACK table of this connection.
     pub(super) fn prepare_for_hpack(&self, headers: &mut HeaderMap) {
-        if !self.hpack_indexes_all() {
+        if !self.should_index_all_headers() {
             let recent = self.recent_header_values.get_or_init(Box::default);
             recent.index_only_repeated(headers);
         }
-        detach_values(headers);
+        reallocate_header_values(headers);
     }
 
     /// Records that a part of a response body starts or stops waiting for the client.
-    pub(super) fn set_body_waiting(&self, is_waiting: bool) {
-        self.activity.set_body_waiting(is_waiting);
+    pub(super) fn set_response_blocked(&self, is_waiting: bool) {
+        self.activity.set_response_blocked(is_waiting);
     }
 
     /// The HTTP/2 request bodies in progress.
-    pub(super) fn uploads(&self) -> &Rc<Uploads> {
+    pub(super) fn uploads(&self) -> &Rc<ActiveUploads> {
         &self.uploads
     }
 
@@ -356,10 +365,12 @@ impl RequestGuard {
     }
 
     fn begin(connection: &Rc<Connection>, is_guaranteed: bool) -> Self {
-        let guaranteed = &connection.worker.guaranteed_in_flight;
+        let guaranteed = &connection.worker.memory_reserve_request_count;
         guaranteed.set(guaranteed.get() + u64::from(is_guaranteed));
-        connection.in_flight.set(connection.in_flight.get() + 1);
-        connection.worker.metrics_shard().in_flight.add(1);
+        connection
+            .requests_in_flight
+            .set(connection.requests_in_flight.get() + 1);
+        connection.worker.metrics_shard().requests_in_flight.add(1);
         Self {
             connection: Rc::clone(connection),
             uses_memory_reserve: is_guaranteed,
@@ -376,11 +387,13 @@ impl RequestGuard {
 impl Drop for RequestGuard {
     fn drop(&mut self) {
         let connection = &self.connection;
-        let guaranteed = &connection.worker.guaranteed_in_flight;
+        let guaranteed = &connection.worker.memory_reserve_request_count;
         guaranteed.set(guaranteed.get() - u64::from(self.uses_memory_reserve));
-        connection.in_flight.set(connection.in_flight.get() - 1);
+        connection
+            .requests_in_flight
+            .set(connection.requests_in_flight.get() - 1);
         let now = connection.worker.tick_clock.now();
         connection.activity.end_request(&connection.io_state, now);
-        connection.worker.metrics_shard().in_flight.sub(1);
+        connection.worker.metrics_shard().requests_in_flight.sub(1);
     }
 }

@@ -20,23 +20,23 @@ const IDLE_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 const SHED_MARGIN_DIVISOR: u64 = 20;
 /// Memory usage must grow by `budget / SHED_GROWTH_DIVISOR` before another round of load shedding. The allocator reuses freed
 /// memory before it returns it, so constant usage means that the last round was enough.
-const SHED_GROWTH_DIVISOR: u64 = 100;
+const SHED_AGAIN_GROWTH_DIVISOR: u64 = 100;
 
 /// The state of one worker's memory sampling.
 #[derive(Default)]
 pub(crate) struct MemorySampler {
-    io_steps: Cell<u32>,
+    io_step_count: Cell<u32>,
     sampled_at: Cell<Option<Instant>>,
     /// The memory usage at which the next round of shedding starts.
-    shed_at_bytes: Cell<u64>,
+    shed_threshold_bytes: Cell<u64>,
 }
 
 impl MemorySampler {
     /// Counts an I/O step that may buffer data, and samples the memory usage if the interval has passed. A timer is not enough:
     /// its task waits behind all ready connections, and thousands of those can fill the budget first.
     pub(crate) fn count_io_step(&self, worker: &Worker) {
-        let steps = self.io_steps.get().wrapping_add(1);
-        self.io_steps.set(steps);
+        let steps = self.io_step_count.get().wrapping_add(1);
+        self.io_step_count.set(steps);
         let is_due = || {
             self.sampled_at
                 .get()
@@ -50,14 +50,15 @@ impl MemorySampler {
     #[cold]
     fn sample(&self, worker: &Worker) {
         let memory = worker.memory();
-        let (used, budget) = (memory.sample(), memory.bytes_max());
-        let grown = used.saturating_add(budget / SHED_GROWTH_DIVISOR);
-        if used >= self.shed_at_bytes.get().max(budget) {
-            self.shed_at_bytes.set(grown);
+        let (used, budget) = (memory.sample_used_bytes(), memory.bytes_max());
+        let grown = used.saturating_add(budget / SHED_AGAIN_GROWTH_DIVISOR);
+        if used >= self.shed_threshold_bytes.get().max(budget) {
+            self.shed_threshold_bytes.set(grown);
             let workers = worker.config().shared.config().proxy.workers.max(1) as u64;
             shed_connections(worker, (used - budget + budget / SHED_MARGIN_DIVISOR) / workers);
         } else {
-            self.shed_at_bytes.set(self.shed_at_bytes.get().min(grown));
+            self.shed_threshold_bytes
+                .set(self.shed_threshold_bytes.get().min(grown));
         }
         self.sampled_at.set(Some(Instant::now()));
     }

@@ -7,13 +7,13 @@ use std::time::Duration;
 use weir_config::ProxyConfig;
 
 use super::io_state::ConnectionIo;
-use crate::protocol::body::{CLOSING_DISCARD_TIMEOUT, LINGER_TIMEOUT, RateCheck};
+use crate::protocol::body::{CLOSING_DISCARD_TIMEOUT, LINGER_TIMEOUT, MinByteRateCheck};
 use crate::protocol::http1::Violation;
 
 /// How long a connection stays open after its request body was rejected as too slow, so that the client can notice.
 const SLOW_BODY_GRACE: Duration = Duration::from_secs(2);
 /// The amount by which the HTTP/2 flood counts (control frames and unanswered streams) decrease each second.
-const FLOOD_DECAY_PER_SECOND: u32 = 100;
+const FLOOD_COUNT_DECAY_PER_SECOND: u32 = 100;
 
 /// The timeouts of a client connection in ticks, and its minimum data rates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(crate) struct TimeoutTicks {
     /// The minimum number of bytes that the client must read in each `send` interval.
     pub(crate) send_bytes_min: u64,
     /// The timeout of a tunnel that is idle in both directions.
-    pub(crate) tunnel: u32,
+    pub(crate) tunnel_idle: u32,
     /// The total time for discarding input from a client that keeps sending.
     pub(crate) discard_input: u32,
     /// The total time for discarding input once the connection is draining.
@@ -59,12 +59,12 @@ impl TimeoutTicks {
             body_bytes_min: bytes_at_rate(config.body_rate_min, config.body_timeout),
             send: ticks(config.send_timeout),
             send_bytes_min: bytes_at_rate(config.send_rate_min, config.send_timeout),
-            tunnel: ticks(config.tunnel_timeout),
+            tunnel_idle: ticks(config.tunnel_timeout),
             discard_input: ticks(config.discard_timeout),
             discard_while_draining: ticks(CLOSING_DISCARD_TIMEOUT.min(config.discard_timeout)),
             linger: ticks(LINGER_TIMEOUT.min(config.discard_timeout)),
             slow_body_grace: ticks(SLOW_BODY_GRACE),
-            flood_decay_per_tick: (FLOOD_DECAY_PER_SECOND.saturating_mul(period_millis) / 1000).max(1),
+            flood_decay_per_tick: (FLOOD_COUNT_DECAY_PER_SECOND.saturating_mul(period_millis) / 1000).max(1),
         }
     }
 }
@@ -92,43 +92,43 @@ pub(crate) enum TimeoutStatus {
 #[derive(Default)]
 pub(crate) struct ActivityTracker {
     /// The tick at which the last request ended, or the connection began.
-    idle_since: Cell<u32>,
+    idle_since_tick: Cell<u32>,
     /// Whether at least one request has ended.
     has_served_request: Cell<bool>,
     reads_at_idle_start: Cell<u32>,
     /// The tick at which the first bytes of the pending request headers were noticed.
-    head_started_at: Cell<Option<u32>>,
+    head_start_tick: Cell<Option<u32>>,
     is_http2: Cell<bool>,
     is_tunnel: Cell<bool>,
     /// Whether the response to the current HTTP/1 request has begun.
-    has_response: Cell<bool>,
+    has_response_started: Cell<bool>,
     /// The rate at which an HTTP/1 request body arrives.
-    receive_rate: RateCheck,
+    receive_rate: MinByteRateCheck,
     /// The number of ticks since the request body fell below its minimum rate.
     slow_body_ticks: Cell<u32>,
     /// The number of response bodies with data that waits for the client.
-    blocked_responses: Cell<u32>,
+    blocked_response_count: Cell<u32>,
     /// The rate at which the client reads pending response data.
-    send_rate: RateCheck,
+    send_rate: MinByteRateCheck,
     was_write_blocked: Cell<bool>,
     /// The first tick at which the connection was discarding input.
-    lingering_since: Cell<Option<u32>>,
+    lingering_since_tick: Cell<Option<u32>>,
     /// The last tick at which a tunnel or a lingering connection was active, and its I/O count at that tick.
-    last_activity: Cell<(u32, u32)>,
+    last_active_tick_and_io_count: Cell<(u32, u32)>,
 }
 
 impl ActivityTracker {
     pub(crate) fn new(now: u32) -> Self {
         Self {
-            idle_since: Cell::new(now),
-            last_activity: Cell::new((now, 0)),
+            idle_since_tick: Cell::new(now),
+            last_active_tick_and_io_count: Cell::new((now, 0)),
             ..Self::default()
         }
     }
 
     /// Restarts the header timeout when HTTP begins. The PROXY header and the TLS handshake are timed separately.
     pub(crate) fn begin_http(&self, now: u32) {
-        self.idle_since.set(now);
+        self.idle_since_tick.set(now);
     }
 
     /// Records that the client uses HTTP/2, in which received data does not necessarily start a request.
@@ -139,44 +139,45 @@ impl ActivityTracker {
     /// Records that the connection has become a tunnel.
     pub(crate) fn begin_tunnel(&self, now: u32) {
         self.is_tunnel.set(true);
-        self.last_activity.set((now, 0));
+        self.last_active_tick_and_io_count.set((now, 0));
     }
 
     /// Records that the response to an HTTP/1 request has begun.
     pub(crate) fn begin_response(&self) {
-        self.has_response.set(true);
+        self.has_response_started.set(true);
     }
 
     /// Records that a request has ended, and restarts the idle timeout.
     pub(crate) fn end_request(&self, io_state: &ConnectionIo, now: u32) {
-        self.has_response.set(false);
-        self.idle_since.set(now);
+        self.has_response_started.set(false);
+        self.idle_since_tick.set(now);
         self.has_served_request.set(true);
-        self.head_started_at.set(None);
-        self.lingering_since.set(None);
-        self.last_activity.set((now, 0));
-        self.reads_at_idle_start.set(io_state.reads());
+        self.head_start_tick.set(None);
+        self.lingering_since_tick.set(None);
+        self.last_active_tick_and_io_count.set((now, 0));
+        self.reads_at_idle_start.set(io_state.read_count());
     }
 
     /// Records that a response body starts or stops waiting for the client.
-    pub(crate) fn set_body_waiting(&self, is_waiting: bool) {
-        let waiting = self.blocked_responses.get();
+    pub(crate) fn set_response_blocked(&self, is_waiting: bool) {
+        let waiting = self.blocked_response_count.get();
         let change = if is_waiting { 1 } else { -1 };
-        self.blocked_responses.set(waiting.saturating_add_signed(change));
+        self.blocked_response_count
+            .set(waiting.saturating_add_signed(change));
     }
 
     /// Returns the number of response bodies that wait for the client.
-    pub(crate) fn blocked_responses(&self) -> u32 {
-        self.blocked_responses.get()
+    pub(crate) fn blocked_response_count(&self) -> u32 {
+        self.blocked_response_count.get()
     }
 
     /// Whether anything was read since the last request ended.
     pub(crate) fn has_read_since_request(&self, io_state: &ConnectionIo) -> bool {
-        io_state.reads() != self.reads_at_idle_start.get()
+        io_state.read_count() != self.reads_at_idle_start.get()
     }
 
     /// Checks the timeouts of the connection. Must be called once at each tick.
-    pub(crate) fn check(
+    pub(crate) fn check_timeouts(
         &self,
         io_state: &ConnectionIo,
         in_flight: u32,
@@ -187,17 +188,17 @@ impl ActivityTracker {
             io_state.decay_flood_counts(timeouts.flood_decay_per_tick);
         }
         if self.is_tunnel.get() {
-            return self.check_activity(io_state.io_count(), now, timeouts.tunnel);
+            return self.check_inactivity_timeout(io_state.io_count(), now, timeouts.tunnel_idle);
         }
         if io_state.is_lingering() {
-            let since = self.lingering_since.get().unwrap_or(now);
-            self.lingering_since.set(Some(since));
+            let since = self.lingering_since_tick.get().unwrap_or(now);
+            self.lingering_since_tick.set(Some(since));
             if now.wrapping_sub(since) > timeouts.discard_input {
                 return TimeoutStatus::Expired;
             }
-            return self.check_activity(io_state.reads(), now, timeouts.linger);
+            return self.check_inactivity_timeout(io_state.read_count(), now, timeouts.linger);
         }
-        self.last_activity.set((now, 0));
+        self.last_active_tick_and_io_count.set((now, 0));
         // The response of a finished request may still wait for the client to read it.
         if self.is_send_too_slow(io_state, timeouts) {
             return TimeoutStatus::Expired;
@@ -205,7 +206,7 @@ impl ActivityTracker {
         if in_flight == 0 {
             return self.check_idle(io_state, now, timeouts);
         }
-        self.check_body(io_state, timeouts)
+        self.check_body_rate(io_state, timeouts)
     }
 
     /// Returns whether the client reads below the minimum rate. Only ticks with pending data count. An HTTP/2 stream that is
@@ -213,7 +214,7 @@ impl ActivityTracker {
     fn is_send_too_slow(&self, io_state: &ConnectionIo, timeouts: &TimeoutTicks) -> bool {
         let (is_blocked, acked) = (io_state.is_write_blocked(), io_state.acked_bytes());
         let was_blocked = self.was_write_blocked.replace(is_blocked);
-        let waits = is_blocked || (self.blocked_responses.get() > 0 && !self.is_http2.get());
+        let waits = is_blocked || (self.blocked_response_count.get() > 0 && !self.is_http2.get());
         if !waits || is_blocked != was_blocked {
             self.send_rate.restart(acked);
         }
@@ -221,10 +222,10 @@ impl ActivityTracker {
         waits && !rate.is_met(acked, timeouts.send, timeouts.send_bytes_min)
     }
 
-    fn check_activity(&self, io_count: u32, now: u32, timeout: u32) -> TimeoutStatus {
-        let (since, before) = self.last_activity.get();
+    fn check_inactivity_timeout(&self, io_count: u32, now: u32, timeout: u32) -> TimeoutStatus {
+        let (since, before) = self.last_active_tick_and_io_count.get();
         if io_count != before {
-            self.last_activity.set((now, io_count));
+            self.last_active_tick_and_io_count.set((now, io_count));
         } else if now.wrapping_sub(since) > timeout {
             return TimeoutStatus::Expired;
         }
@@ -232,7 +233,7 @@ impl ActivityTracker {
     }
 
     fn check_idle(&self, io_state: &ConnectionIo, now: u32, timeouts: &TimeoutTicks) -> TimeoutStatus {
-        let idle_ticks = now.wrapping_sub(self.idle_since.get());
+        let idle_ticks = now.wrapping_sub(self.idle_since_tick.get());
         let head_arrives = !self.is_http2.get() && self.has_read_since_request(io_state);
         let idle = match (self.has_served_request.get(), self.is_http2.get()) {
             (true, _) => timeouts.idle,
@@ -242,8 +243,8 @@ impl ActivityTracker {
             (false, false) => return TimeoutStatus::Active,
         };
         if head_arrives {
-            let since = self.head_started_at.get().unwrap_or(now);
-            self.head_started_at.set(Some(since));
+            let since = self.head_start_tick.get().unwrap_or(now);
+            self.head_start_tick.set(Some(since));
             let is_late = now.wrapping_sub(since) > timeouts.request_head;
             return if is_late {
                 TimeoutStatus::Expired
@@ -264,9 +265,9 @@ impl ActivityTracker {
     /// Checks the minimum rate of a request body. Only ticks at which a read waits for the client count, so a slow upstream
     /// does not penalize the client. Once the response has begun, the exchange is bidirectional, and only the upstream's idle
     /// timeout applies.
-    fn check_body(&self, io_state: &ConnectionIo, timeouts: &TimeoutTicks) -> TimeoutStatus {
-        let bytes = io_state.body_bytes();
-        if !io_state.is_in_body() || self.has_response.get() {
+    fn check_body_rate(&self, io_state: &ConnectionIo, timeouts: &TimeoutTicks) -> TimeoutStatus {
+        let bytes = io_state.request_body_bytes();
+        if !io_state.is_receiving_body() || self.has_response_started.get() {
             self.receive_rate.restart(bytes);
             self.slow_body_ticks.set(0);
             return TimeoutStatus::Active;
@@ -278,7 +279,7 @@ impl ActivityTracker {
         // The body fails once; the connection is closed if it is still open after the grace period.
         let ticks = self.slow_body_ticks.get();
         self.slow_body_ticks.set(ticks.saturating_add(1));
-        match io_state.violation() {
+        match io_state.body_violation() {
             None => TimeoutStatus::SlowBody,
             Some(Violation::BodyTooSlow) if ticks < timeouts.slow_body_grace => TimeoutStatus::Active,
             Some(_) => TimeoutStatus::Expired,
@@ -297,7 +298,7 @@ mod tests {
         body_bytes_min: 100,
         send: 5,
         send_bytes_min: 10,
-        tunnel: 6,
+        tunnel_idle: 6,
         discard_input: 8,
         discard_while_draining: 2,
         linger: 2,
@@ -306,13 +307,18 @@ mod tests {
     };
 
     /// Returns the number of ticks from `begin` until the first timeout, and its status.
-    fn first_timeout(
+    fn tick_until_timeout(
         activity: &ActivityTracker,
         io_state: &ConnectionIo,
         in_flight: u32,
         begin: u32,
     ) -> (u32, TimeoutStatus) {
-        let check = |tick| (tick, activity.check(io_state, in_flight, begin + tick, &TIMEOUTS));
+        let check = |tick| {
+            (
+                tick,
+                activity.check_timeouts(io_state, in_flight, begin + tick, &TIMEOUTS),
+            )
+        };
         let mut ticks = (1..100).map(check);
         ticks
             .find(|(_, status)| *status != TimeoutStatus::Active)
@@ -323,23 +329,23 @@ mod tests {
     fn a_silent_client_is_stuck_before_its_first_request_and_idle_after() {
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
         assert_eq!(
-            first_timeout(&activity, &io_state, 0, 0),
+            tick_until_timeout(&activity, &io_state, 0, 0),
             (4, TimeoutStatus::Expired)
         );
         activity.end_request(&io_state, 20);
         assert_eq!(
-            first_timeout(&activity, &io_state, 0, 20),
+            tick_until_timeout(&activity, &io_state, 0, 20),
             (11, TimeoutStatus::Idle)
         );
         assert_eq!(
-            activity.check(&io_state, 0, 34, &TIMEOUTS),
+            activity.check_timeouts(&io_state, 0, 34, &TIMEOUTS),
             TimeoutStatus::Expired
         );
         // A head that arrives has its own time.
         activity.end_request(&io_state, 40);
         io_state.count_read();
         assert_eq!(
-            first_timeout(&activity, &io_state, 0, 40),
+            tick_until_timeout(&activity, &io_state, 0, 40),
             (5, TimeoutStatus::Expired)
         );
     }
@@ -347,7 +353,7 @@ mod tests {
     #[test]
     fn a_body_has_to_come_at_its_least_rate_while_it_is_waited_for() {
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
-        let check = || activity.check(&io_state, 1, 0, &TIMEOUTS);
+        let check = || activity.check_timeouts(&io_state, 1, 0, &TIMEOUTS);
         assert_eq!(check(), TimeoutStatus::Active);
         io_state.set_body_state(true, true);
         for _ in 0..5 {
@@ -365,7 +371,7 @@ mod tests {
         assert_eq!(check(), TimeoutStatus::SlowBody);
         io_state.fail_body(Violation::BodyTooSlow);
         assert_eq!(
-            first_timeout(&activity, &io_state, 1, 0).1,
+            tick_until_timeout(&activity, &io_state, 1, 0).1,
             TimeoutStatus::Expired
         );
     }
@@ -373,11 +379,11 @@ mod tests {
     #[test]
     fn a_client_has_to_take_its_response_at_the_least_rate_while_it_waits() {
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
-        let check = || activity.check(&io_state, 1, 0, &TIMEOUTS);
+        let check = || activity.check_timeouts(&io_state, 1, 0, &TIMEOUTS);
         // A part waits for room in its stream; 10 bytes of others are taken in 5 ticks, then 9.
-        activity.set_body_waiting(true);
-        activity.set_body_waiting(true);
-        activity.set_body_waiting(false);
+        activity.set_response_blocked(true);
+        activity.set_response_blocked(true);
+        activity.set_response_blocked(false);
         for _ in 0..5 {
             io_state.count_write(2);
             assert_eq!(check(), TimeoutStatus::Active);
@@ -388,10 +394,10 @@ mod tests {
             assert_eq!(check(), TimeoutStatus::Active);
         }
         io_state.count_write(1 + 17);
-        io_state.subtract_written(17);
+        io_state.subtract_written_bytes(17);
         assert_eq!(check(), TimeoutStatus::Active);
         assert_eq!(check(), TimeoutStatus::Expired);
-        activity.set_body_waiting(false);
+        activity.set_response_blocked(false);
         assert_eq!(check(), TimeoutStatus::Active);
         // The connection itself is blocked: no write goes on, and what was written is taken.
         let mut untaken = 1000;
@@ -401,7 +407,7 @@ mod tests {
             assert_eq!(check(), TimeoutStatus::Active);
         }
         assert_eq!(
-            first_timeout(&activity, &io_state, 1, 0).1,
+            tick_until_timeout(&activity, &io_state, 1, 0).1,
             TimeoutStatus::Expired
         );
         // As long as room comes and goes, it moves.
@@ -414,7 +420,7 @@ mod tests {
         // Its request has ended, and the client still has to take the response.
         activity.end_request(&io_state, 0);
         assert_eq!(
-            first_timeout(&activity, &io_state, 0, 0).1,
+            tick_until_timeout(&activity, &io_state, 0, 0).1,
             TimeoutStatus::Expired
         );
     }
@@ -428,12 +434,12 @@ mod tests {
                 io_state.count_write(1);
             }
             assert_eq!(
-                activity.check(&io_state, 1, tick, &TIMEOUTS),
+                activity.check_timeouts(&io_state, 1, tick, &TIMEOUTS),
                 TimeoutStatus::Active
             );
         }
         assert_eq!(
-            first_timeout(&activity, &io_state, 1, 15),
+            tick_until_timeout(&activity, &io_state, 1, 15),
             (7, TimeoutStatus::Expired)
         );
     }
@@ -441,10 +447,10 @@ mod tests {
     #[test]
     fn what_is_sent_after_the_last_response_is_taken_for_a_while_and_less_long_in_silence() {
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
-        activity.check(&io_state, 0, 1, &TIMEOUTS);
+        activity.check_timeouts(&io_state, 0, 1, &TIMEOUTS);
         io_state.start_lingering();
         assert_eq!(
-            first_timeout(&activity, &io_state, 0, 1),
+            tick_until_timeout(&activity, &io_state, 0, 1),
             (3, TimeoutStatus::Expired)
         );
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
@@ -452,11 +458,14 @@ mod tests {
         for tick in 0..9 {
             io_state.count_read();
             assert_eq!(
-                activity.check(&io_state, 0, tick, &TIMEOUTS),
+                activity.check_timeouts(&io_state, 0, tick, &TIMEOUTS),
                 TimeoutStatus::Active
             );
         }
         io_state.count_read();
-        assert_eq!(activity.check(&io_state, 0, 9, &TIMEOUTS), TimeoutStatus::Expired);
+        assert_eq!(
+            activity.check_timeouts(&io_state, 0, 9, &TIMEOUTS),
+            TimeoutStatus::Expired
+        );
     }
 }

@@ -22,7 +22,7 @@ use super::listener::WorkerListener;
 use super::overload::MemorySampler;
 use super::timeouts::TimeoutTicks;
 use super::{Connection, Signal};
-use crate::protocol::headers::correlation_id::CorrelationIds;
+use crate::protocol::headers::correlation_id::CorrelationIdGenerator;
 use crate::protocol::headers::date::DateCache;
 use crate::protocol::headers::forwarded::ClientPeer;
 use crate::route::{SplitBalancer, WeightedSplit};
@@ -30,10 +30,10 @@ use crate::runtime::memory_budget::{MemoryBudget, Pressure};
 use crate::runtime::ticks::TickClock;
 use crate::state::connection_limit::ClientConnectionLimit;
 use crate::state::generation::{ActiveConfig, WorkerConfig};
-use crate::telemetry::metrics::{ProxyMetrics, Shard};
+use crate::telemetry::metrics::{ProxyMetrics, WorkerCounters};
 
 /// Concurrent requests that a worker admits at any memory pressure. Memory that traffic did not cause must not stop a node completely.
-const IN_FLIGHT_GUARANTEED: u64 = 32;
+const MEMORY_RESERVE_REQUESTS_MAX: u64 = 32;
 
 /// The state that the connections of one worker thread share.
 pub(crate) struct Worker {
@@ -45,17 +45,17 @@ pub(crate) struct Worker {
     listeners: RefCell<Vec<Rc<WorkerListener>>>,
     metrics: Arc<ProxyMetrics>,
     connection_slots: Arc<Semaphore>,
-    client_slots: Option<Arc<ClientConnectionLimit>>,
+    client_connection_limit: Option<Arc<ClientConnectionLimit>>,
     connections: RefCell<HashMap<u64, Rc<Connection>>>,
-    next_id: Cell<u64>,
+    next_connection_id: Cell<u64>,
     is_draining: Cell<bool>,
     drained_notify: Notify,
     accept_notify: Notify,
     pub(crate) memory_sampler: MemorySampler,
     /// The number of requests in flight that began at critical memory pressure, excluding tunnels.
-    pub(crate) guaranteed_in_flight: Cell<u64>,
+    pub(crate) memory_reserve_request_count: Cell<u64>,
     rng: RefCell<SmallRng>,
-    request_ids: CorrelationIds,
+    request_ids: CorrelationIdGenerator,
     date_cache: DateCache,
     round_robin: SplitBalancer,
 }
@@ -68,21 +68,21 @@ impl Worker {
         Self {
             metrics: Arc::clone(plan.shared.metrics()),
             connection_slots: Arc::clone(plan.shared.connection_permits()),
-            client_slots: plan.shared.client_limit().cloned(),
+            client_connection_limit: plan.shared.client_limit().cloned(),
             listeners: RefCell::new(WorkerListener::reconcile(&[], &plan, &plan)),
             config: RefCell::new(plan),
             active_config: active,
             tick_clock: ticks,
             index,
             connections: RefCell::default(),
-            next_id: Cell::new(0),
+            next_connection_id: Cell::new(0),
             is_draining: Cell::new(false),
             drained_notify: Notify::new(),
             accept_notify: Notify::new(),
             memory_sampler: MemorySampler::default(),
-            guaranteed_in_flight: Cell::new(0),
+            memory_reserve_request_count: Cell::new(0),
             rng: RefCell::new(SmallRng::from_os_rng()),
-            request_ids: CorrelationIds::default(),
+            request_ids: CorrelationIdGenerator::default(),
             date_cache: DateCache::default(),
             round_robin: SplitBalancer::default(),
         }
@@ -144,19 +144,19 @@ impl Worker {
     /// count against a request for another tunnel, because nothing else would bound the number of tunnels.
     pub(crate) fn is_overloaded(&self, wants_tunnel: impl FnOnce() -> bool) -> bool {
         self.memory().pressure() >= Pressure::Critical
-            && self.metrics_shard().in_flight.get() > IN_FLIGHT_GUARANTEED
-            && (self.guaranteed_in_flight.get() > IN_FLIGHT_GUARANTEED || wants_tunnel())
+            && self.metrics_shard().requests_in_flight.get() > MEMORY_RESERVE_REQUESTS_MAX
+            && (self.memory_reserve_request_count.get() > MEMORY_RESERVE_REQUESTS_MAX || wants_tunnel())
     }
 
     /// Sends `signal` to every connection that was accepted on `listener`.
-    pub(crate) fn signal_listener(&self, listener: &Rc<WorkerListener>, signal: Signal) {
+    pub(crate) fn signal_listener_connections(&self, listener: &Rc<WorkerListener>, signal: Signal) {
         for connection in self.connections_on(listener) {
             connection.signal(signal);
         }
     }
 
     /// Closes every connection that was accepted on `listener`, even with requests in flight, and returns their number.
-    pub(crate) fn abort_listener(&self, listener: &Rc<WorkerListener>) -> usize {
+    pub(crate) fn abort_listener_connections(&self, listener: &Rc<WorkerListener>) -> usize {
         let connections = self.connections_on(listener);
         connections.iter().for_each(|connection| connection.abort());
         connections.len()
@@ -170,7 +170,7 @@ impl Worker {
     }
 
     /// Returns whether clients are being asked to send further requests elsewhere.
-    pub(crate) fn is_winding_down(&self) -> bool {
+    pub(crate) fn is_discouraging_reuse(&self) -> bool {
         self.active_config.is_draining()
     }
 
@@ -207,19 +207,19 @@ impl Worker {
     }
 
     /// Returns the connection counts per client, if they are limited.
-    pub(crate) fn client_slots(&self) -> Option<&Arc<ClientConnectionLimit>> {
-        self.client_slots.as_ref()
+    pub(crate) fn client_connection_limit(&self) -> Option<&Arc<ClientConnectionLimit>> {
+        self.client_connection_limit.as_ref()
     }
 
     /// Registers a connection from `peer` that was accepted on `listener`, until the returned guard is dropped.
-    pub(crate) fn register(
+    pub(crate) fn register_connection(
         self: &Rc<Self>,
         listener: &Rc<WorkerListener>,
         peer: IpAddr,
         permit: OwnedSemaphorePermit,
     ) -> ConnectionGuard {
-        let id = self.next_id.get();
-        self.next_id.set(id.wrapping_add(1));
+        let id = self.next_connection_id.get();
+        self.next_connection_id.set(id.wrapping_add(1));
         let plan = self.config();
         let config = &plan.shared.config().proxy;
         let peer = ClientPeer::new(peer, config);
@@ -229,7 +229,7 @@ impl Worker {
             connection.signal(Signal::Drain);
         }
         self.connections.borrow_mut().insert(id, Rc::clone(&connection));
-        self.metrics_shard().connections.add(1);
+        self.metrics_shard().open_client_connections.add(1);
         self.metrics_shard().connections_accepted.add(1);
         self.accept_notify.notify_waiters();
         ConnectionGuard {
@@ -245,8 +245,8 @@ impl Worker {
     }
 
     /// The counters that only this worker writes.
-    pub(crate) fn metrics_shard(&self) -> &Shard {
-        self.metrics.shard(self.index)
+    pub(crate) fn metrics_shard(&self) -> &WorkerCounters {
+        self.metrics.worker_shard(self.index)
     }
 
     /// Returns the worker's random number generator, which is not cryptographically secure.
@@ -260,7 +260,7 @@ impl Worker {
     }
 
     /// Returns the current value for the `Date` header.
-    pub(crate) fn date(&self) -> HeaderValue {
+    pub(crate) fn date_header(&self) -> HeaderValue {
         self.date_cache.value_at(wall_clock())
     }
 
@@ -294,7 +294,7 @@ impl Drop for ConnectionGuard {
         let worker = self.connection.worker();
         let mut connections = worker.connections.borrow_mut();
         connections.remove(&self.id);
-        worker.metrics_shard().connections.sub(1);
+        worker.metrics_shard().open_client_connections.sub(1);
         if worker.is_draining.get() && connections.is_empty() {
             worker.drained_notify.notify_one();
         }

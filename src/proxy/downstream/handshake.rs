@@ -18,7 +18,7 @@ use crate::protocol::headers::forwarded::ClientPeer;
 use crate::state::generation::ListenerOptions;
 use crate::telemetry::metrics::TransportFailure;
 use crate::transport::socket::Socket;
-use crate::transport::stream::Stream;
+use crate::transport::stream::MaybeTlsStream;
 use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, ClientCertificate, TlsConnection, TlsTerminator};
 
 /// How long a handshake in progress may continue once the worker drains. The client's first request may be on its way, and even
@@ -26,7 +26,7 @@ use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, ClientCertificate, TlsConne
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
 /// A client's connection, ready for HTTP.
-pub(crate) type ClientStream = Stream<TlsStream<Socket>>;
+pub(crate) type ClientStream = MaybeTlsStream<TlsStream<Socket>>;
 
 impl ClientStream {
     /// Makes the socket discard undelivered data and send a TCP reset when it is dropped. Otherwise a client that does not read
@@ -77,17 +77,17 @@ pub(crate) enum EstablishedStream {
 
 /// Reads the PROXY header and performs the TLS handshake, as the listener's `options` require. Returns `None` if the connection
 /// fails, closes or times out first.
-pub(crate) async fn establish(
+pub(crate) async fn establish_stream(
     connection: &Connection,
     stream: TcpStream,
     options: &ListenerOptions,
 ) -> Option<EstablishedStream> {
-    if options.tls.is_none() && !options.proxy_protocol && !options.has_passthrough {
+    if options.tls.is_none() && !options.proxy_protocol && !options.has_tls_passthrough {
         return Some(EstablishedStream::Http(ClientStream::Plain(Socket(stream))));
     }
     // Boxed, so that plain connections do not hold this state.
-    let work = Box::pin(negotiate(connection, stream, options));
-    let Some(prepared) = unless_closed(connection, work).await else {
+    let work = Box::pin(negotiate_proxy_and_tls(connection, stream, options));
+    let Some(prepared) = run_unless_closed(connection, work).await else {
         // The handshake timed out, or the node is shutting down.
         let shard = connection.worker().metrics_shard();
         if options.tls.is_some() {
@@ -112,7 +112,7 @@ pub(crate) async fn establish(
     }
 }
 
-async fn negotiate(
+async fn negotiate_proxy_and_tls(
     connection: &Connection,
     mut stream: TcpStream,
     options: &ListenerOptions,
@@ -133,7 +133,7 @@ async fn negotiate(
     let peer = if has_client { peer } else { peer.into_untrusted() };
     let failed = |error| (TransportFailure::TlsHandshake, error);
     let mut hello = None;
-    if options.has_passthrough {
+    if options.has_tls_passthrough {
         hello = read_hello(&mut stream).await.map_err(failed)?;
     }
     if let Some(hello) = &mut hello
@@ -152,14 +152,14 @@ async fn negotiate(
         ))),
         None => Ok((EstablishedStream::Http(ClientStream::Plain(Socket(stream))), peer)),
         Some(terminator) => {
-            let (stream, certificate) = handshake(terminator, stream, hello).await.map_err(failed)?;
+            let (stream, certificate) = accept_tls(terminator, stream, hello).await.map_err(failed)?;
             connection.worker().metrics_shard().tls_handshakes.add(1);
             Ok((EstablishedStream::Http(stream), peer.with_tls(certificate)))
         }
     }
 }
 
-async fn handshake(
+async fn accept_tls(
     terminator: &TlsTerminator,
     mut stream: TcpStream,
     hello: Option<ClientHello>,
@@ -190,7 +190,7 @@ async fn read_proxy_header(stream: &mut TcpStream) -> io::Result<Option<SocketAd
         let progress = proxy_protocol::parse_partial(seen);
         let progress = progress.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         if let ParseStatus::Complete { client, length } = progress {
-            skip(stream, length.saturating_sub(filled)).await?;
+            skip_bytes(stream, length.saturating_sub(filled)).await?;
             return Ok(client);
         }
         stream
@@ -201,18 +201,18 @@ async fn read_proxy_header(stream: &mut TcpStream) -> io::Result<Option<SocketAd
 }
 
 /// Reads and discards `bytes` bytes.
-async fn skip(stream: &mut TcpStream, mut bytes: usize) -> io::Result<()> {
-    const READ_BYTES: usize = 512;
-    let mut buffer = [0; READ_BYTES];
+async fn skip_bytes(stream: &mut TcpStream, mut bytes: usize) -> io::Result<()> {
+    const SKIP_BUFFER_BYTES: usize = 512;
+    let mut buffer = [0; SKIP_BUFFER_BYTES];
     while bytes > 0 {
-        let part = buffer.get_mut(..bytes.min(READ_BYTES)).unwrap_or_default();
+        let part = buffer.get_mut(..bytes.min(SKIP_BUFFER_BYTES)).unwrap_or_default();
         bytes -= stream.read_exact(part).await?;
     }
     Ok(())
 }
 
 /// Runs `work` to its end unless the worker closes the connection first.
-async fn unless_closed<F: Future>(connection: &Connection, work: F) -> Option<F::Output> {
+async fn run_unless_closed<F: Future>(connection: &Connection, work: F) -> Option<F::Output> {
     tokio::select! {
         // Received data is processed before a signal.
         biased;

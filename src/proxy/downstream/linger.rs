@@ -29,10 +29,10 @@ pub(crate) async fn linger(connection: &Connection, mut io: PrefixedStream) -> i
 
 /// Keeps a connection open after its last write, until the client closes it or has acknowledged everything and gone quiet.
 /// A WINDOW_UPDATE or a pipelined request that reaches a closed socket resets the connection and destroys the rest of the response.
-pub(crate) async fn await_delivery(connection: &Connection, mut io: PrefixedStream) {
+pub(crate) async fn wait_for_response_delivery(connection: &Connection, mut io: PrefixedStream) {
     let io_state = connection.io_state();
     loop {
-        let (reads, unacked) = (io_state.reads(), io.unacked_bytes());
+        let (reads, unacked) = (io_state.read_count(), io.unacked_bytes());
         if unacked > 0 {
             // The worker's timer applies `send_timeout`.
             io_state.set_write_blocked(unacked);
@@ -41,7 +41,7 @@ pub(crate) async fn await_delivery(connection: &Connection, mut io: PrefixedStre
             Signal::Close => Poll::Ready(()),
             _ => poll_discard(&mut io, cx),
         });
-        if timeout(QUIET_PERIOD, closed).await.is_ok() || (unacked == 0 && io_state.reads() == reads) {
+        if timeout(QUIET_PERIOD, closed).await.is_ok() || (unacked == 0 && io_state.read_count() == reads) {
             return;
         }
     }

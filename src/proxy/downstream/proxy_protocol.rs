@@ -18,8 +18,8 @@ const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The size of the fixed part of a version 2 header: signature, version and command, family, and length.
 const V2_FIXED_BYTES: usize = 16;
 /// The size of two addresses and two ports, for IPv4 and for IPv6 (§2.2).
-const V4_ADDRESS_BYTES: usize = 12;
-const V6_ADDRESS_BYTES: usize = 36;
+const IPV4_ADDRESS_BLOCK_BYTES: usize = 12;
+const IPV6_ADDRESS_BLOCK_BYTES: usize = 36;
 
 /// The result of parsing the bytes received so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,13 +92,13 @@ fn parse_v1(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     let line = within.get(V1_PREFIX.len()..end).unwrap_or_default();
     let line = line.strip_suffix(b"\r").ok_or(MALFORMED)?;
     let line = std::str::from_utf8(line).map_err(|_| MALFORMED)?;
-    let client = v1_client(line).ok_or(MALFORMED)?;
+    let client = parse_v1_client_address(line).ok_or(MALFORMED)?;
     let length = end + 1;
     Ok(ParseStatus::Complete { client, length })
 }
 
 /// Parses the client's address from a version 1 line. Both the source and the destination must be valid.
-fn v1_client(line: &str) -> Option<Option<SocketAddr>> {
+fn parse_v1_client_address(line: &str) -> Option<Option<SocketAddr>> {
     if line == "UNKNOWN" || line.starts_with("UNKNOWN ") {
         // §2.1: whatever follows is ignored.
         return Some(None);
@@ -114,13 +114,13 @@ fn v1_client(line: &str) -> Option<Option<SocketAddr>> {
         address.filter(|ip| ip.is_ipv4() == is_v4)
     };
     let (source, _) = (address()?, address()?);
-    let (port, _) = (v1_port(words.next()?)?, v1_port(words.next()?)?);
+    let (port, _) = (parse_v1_port(words.next()?)?, parse_v1_port(words.next()?)?);
     let is_complete = words.next().is_none();
     is_complete.then(|| Some(SocketAddr::new(source, port)))
 }
 
 /// Parses a port: decimal, 0 to 65535, without leading zeros (§2.1).
-fn v1_port(text: &str) -> Option<u16> {
+fn parse_v1_port(text: &str) -> Option<u16> {
     let digits = text.bytes().all(|b| b.is_ascii_digit());
     let plain = text == "0" || !text.starts_with('0');
     (digits && plain).then(|| text.parse().ok()).flatten()
@@ -143,8 +143,8 @@ fn parse_v2(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
         _ if is_local => None,
         // The unspecified family and Unix sockets have no usable client address.
         0x00 | 0x31 => None,
-        0x11 if declared < V4_ADDRESS_BYTES => return Err(MALFORMED),
-        0x21 if declared < V6_ADDRESS_BYTES => return Err(MALFORMED),
+        0x11 if declared < IPV4_ADDRESS_BLOCK_BYTES => return Err(MALFORMED),
+        0x21 if declared < IPV6_ADDRESS_BLOCK_BYTES => return Err(MALFORMED),
         0x11 | 0x21 => {
             let read_client = if family == 0x11 { v4_client } else { v6_client };
             let client = read_client(rest);
@@ -184,12 +184,12 @@ mod tests {
 
     use super::*;
 
-    fn complete(client: Option<&str>, length: usize) -> Result<ParseStatus, ProxyHeaderError> {
+    fn complete_status(client: Option<&str>, length: usize) -> Result<ParseStatus, ProxyHeaderError> {
         let client = client.map(|text| text.parse().unwrap());
         Ok(ParseStatus::Complete { client, length })
     }
 
-    fn v2(command: u8, family: u8, body: &[u8]) -> Vec<u8> {
+    fn encode_v2_header(command: u8, family: u8, body: &[u8]) -> Vec<u8> {
         let mut bytes = V2_SIGNATURE.to_vec();
         bytes.extend([command, family]);
         bytes.extend(u16::try_from(body.len()).unwrap().to_be_bytes());
@@ -217,10 +217,18 @@ mod tests {
             ("PROXY UNKNOWN ffff::1 what ever\r\n", None),
             (longest.as_str(), None),
         ] {
-            assert_eq!(parse(line.as_bytes()), complete(client, line.len()), "{line}");
+            assert_eq!(
+                parse(line.as_bytes()),
+                complete_status(client, line.len()),
+                "{line}"
+            );
             // What follows is the client's.
             let followed = format!("{line}GET / HTTP/1.1\r\n");
-            assert_eq!(parse(followed.as_bytes()), complete(client, line.len()), "{line}");
+            assert_eq!(
+                parse(followed.as_bytes()),
+                complete_status(client, line.len()),
+                "{line}"
+            );
         }
     }
 
@@ -294,10 +302,10 @@ mod tests {
             (0x20, 0x11, &v4, None),
             (0x20, 0xff, &[1, 2, 3], None),
         ] {
-            let header = v2(command, family, body);
+            let header = encode_v2_header(command, family, body);
             assert_eq!(
                 parse(&header),
-                complete(client, header.len()),
+                complete_status(client, header.len()),
                 "{command:x} {family:x}"
             );
         }
@@ -317,7 +325,7 @@ mod tests {
             (0x21, 0x11, &[0; 11]),
             (0x21, 0x21, &[0; 35]),
         ] {
-            let header = v2(command, family, body);
+            let header = encode_v2_header(command, family, body);
             assert_eq!(
                 parse(&header),
                 Err(ProxyHeaderError::Malformed(2)),
@@ -328,14 +336,14 @@ mod tests {
 
     #[test]
     fn the_client_is_known_before_extensions_have_come() {
-        let largest = v2(0x21, 0x21, &[0; u16::MAX as usize]);
-        let known = complete(Some("[::]:0"), HEADER_BYTES_MAX);
+        let largest = encode_v2_header(0x21, 0x21, &[0; u16::MAX as usize]);
+        let known = complete_status(Some("[::]:0"), HEADER_BYTES_MAX);
         assert_eq!(
-            parse_partial(&largest[..V2_FIXED_BYTES + V6_ADDRESS_BYTES]),
+            parse_partial(&largest[..V2_FIXED_BYTES + IPV6_ADDRESS_BLOCK_BYTES]),
             known
         );
         assert_eq!(
-            parse_partial(&largest[..V2_FIXED_BYTES + V6_ADDRESS_BYTES - 1]),
+            parse_partial(&largest[..V2_FIXED_BYTES + IPV6_ADDRESS_BLOCK_BYTES - 1]),
             Ok(ParseStatus::Partial)
         );
         assert_eq!(parse(&largest[..HEADER_BYTES_MAX - 1]), Ok(ParseStatus::Partial));
@@ -348,7 +356,7 @@ mod tests {
             .prop_map(String::into_bytes);
         let body = prop::collection::vec(any::<u8>(), 0..600);
         let parts = (prop::sample::select(vec![0x20, 0x21, 0x11]), any::<u8>(), body);
-        let v2 = parts.prop_map(|(command, family, body)| v2(command, family & 0x33, &body));
+        let v2 = parts.prop_map(|(command, family, body)| encode_v2_header(command, family & 0x33, &body));
         prop_oneof![v1, v2, prop::collection::vec(any::<u8>(), 0..40)]
     }
 

@@ -9,10 +9,10 @@ use std::task::Poll;
 use tokio::net::TcpStream;
 use weir_config::ProxyConfig;
 
-use super::handshake::{EstablishedStream, establish};
+use super::handshake::{EstablishedStream, establish_stream};
 use super::http1::Http1Connection;
 use super::http2::{Http2Connection, Shutdown};
-use super::linger::await_delivery;
+use super::linger::wait_for_response_delivery;
 use super::preface::read_preface;
 use super::tls_passthrough::relay;
 use crate::connection::worker::ConnectionGuard;
@@ -30,7 +30,7 @@ pub(crate) fn serve(
     stream: TcpStream,
     options: Rc<ListenerOptions>,
 ) -> impl Future<Output = ()> {
-    let opening = Box::pin(open(Rc::clone(&guard.connection), stream, options));
+    let opening = Box::pin(open_http1_or_serve(Rc::clone(&guard.connection), stream, options));
     async move {
         let connection = &guard.connection;
         let Some((client, _slot)) = opening.await else {
@@ -53,13 +53,13 @@ fn log_failure(error: &io::Error) {
 }
 
 /// Establishes a connection, and returns it if it uses HTTP/1. Any other is served here until it ends.
-async fn open(
+async fn open_http1_or_serve(
     connection: Rc<Connection>,
     stream: TcpStream,
     options: Rc<ListenerOptions>,
 ) -> Option<(Http1Connection, Option<ClientPermit>)> {
-    let established = establish(&connection, stream, &options).await?;
-    let Some(slot) = connection.take_client_slot() else {
+    let established = establish_stream(&connection, stream, &options).await?;
+    let Some(slot) = connection.acquire_client_permit() else {
         connection.worker().metrics_shard().connections_rejected.add(1);
         return None;
     };
@@ -108,7 +108,7 @@ async fn serve_http2(connection: &Connection, mut http: Http2Connection) {
             return Poll::Ready(ended);
         }
         match connection.poll_signal(cx) {
-            Signal::WindDown | Signal::Drain if !draining => {
+            Signal::DiscourageReuse | Signal::Drain if !draining => {
                 draining = true;
                 http.drain();
                 Pin::new(&mut http).poll(cx)
@@ -120,7 +120,7 @@ async fn serve_http2(connection: &Connection, mut http: Http2Connection) {
     if ended.await == Shutdown::Graceful
         && let Some(io) = http.into_transport()
     {
-        boxed(await_delivery(connection, io)).await;
+        boxed(wait_for_response_delivery(connection, io)).await;
         // A shutdown waits for the bodies that were received but not yet forwarded.
         connection.uploads().wait_idle().await;
     }

@@ -17,7 +17,7 @@ use crate::connection::{Connection, RequestGuard, Signal, Tunnel};
 use crate::route::MatchInput;
 use crate::telemetry::metrics::AccessOutcome;
 use crate::transport::write_through::write_through;
-use crate::upstream::{HashInput, Upstream};
+use crate::upstream::{HashInput, WorkerUpstream};
 
 /// The content type of a handshake record (RFC 8446 §5.1). No HTTP request starts with it.
 const HANDSHAKE_RECORD: u8 = 22;
@@ -41,7 +41,7 @@ pub(crate) struct Passthrough {
 
 /// The decision of a passthrough route.
 pub(crate) enum PassthroughTarget {
-    Upstream(Rc<Upstream>),
+    Upstream(Rc<WorkerUpstream>),
     /// The route's `ip_restriction` denies the client.
     Denied,
 }
@@ -98,7 +98,7 @@ pub(crate) fn find_target(
 ) -> Option<PassthroughTarget> {
     let plan = connection.config();
     let (route, _) = plan.shared.route(&MatchInput {
-        listener: connection.listener().index(),
+        listener_index: connection.listener().index(),
         host: hello.server_name.as_deref().unwrap_or_default(),
         path: "/",
         method: &Method::GET,
@@ -137,13 +137,13 @@ async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough)
     }
     connection.become_tunnel(Tunnel {
         upstream: None,
-        _in_flight: RequestGuard::for_tunnel(connection),
+        _request_guard: RequestGuard::for_tunnel(connection),
     });
     let _tunnel = connection.take_tunnel();
-    let hash = upstream.hash(&HashInput {
+    let hash = upstream.hash_request(&HashInput {
         headers: &HeaderMap::new(),
         uri: &Uri::default(),
-        client: connection.peer().address,
+        client_ip: connection.peer().address,
         consumer: None,
     });
     let connected = upstream.connect_tcp(hash).await;

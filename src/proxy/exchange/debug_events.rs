@@ -6,7 +6,7 @@
 use http::{Request, StatusCode};
 use weir_auth::{Caller, TokenRejection};
 use weir_core::decide::Outcome;
-use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug, truncated};
+use weir_telemetry::log::{REQUEST_TARGET, debug, run_if_debug_enabled, truncated};
 
 use super::admission::state::RateLimitState;
 use super::request::context::RequestContext;
@@ -18,11 +18,11 @@ use crate::telemetry::access_log::LimitDecision;
 
 /// Logs the arrival of a request, before it is validated.
 #[inline]
-pub(super) fn request_received(context: &RequestContext<'_>, request: &Request<InboundBody>) {
-    if_debug(|| {
+pub(super) fn log_request_received(context: &RequestContext<'_>, request: &Request<InboundBody>) {
+    run_if_debug_enabled(|| {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(context),
+            request_id = request_id_text(context),
             client = %context.client_ip(request.headers()),
             method = truncated(request.method().as_str()),
             path = truncated(request.uri().path()),
@@ -34,9 +34,9 @@ pub(super) fn request_received(context: &RequestContext<'_>, request: &Request<I
 
 /// Logs the result of route matching.
 #[inline]
-pub(super) fn route_matched(context: &RequestContext<'_>, host: &str, route: Option<&RouteState>) {
-    if_debug(move || {
-        let request_id = id(context);
+pub(super) fn log_route_matched(context: &RequestContext<'_>, host: &str, route: Option<&RouteState>) {
+    run_if_debug_enabled(move || {
+        let request_id = request_id_text(context);
         match route {
             Some(route) => debug!(target: REQUEST_TARGET, request_id, route = route.name, "route matched"),
             None => debug!(target: REQUEST_TARGET, request_id, host = truncated(host), "no route matched"),
@@ -46,11 +46,11 @@ pub(super) fn route_matched(context: &RequestContext<'_>, host: &str, route: Opt
 
 /// Logs the consumer that authentication found.
 #[inline]
-pub(super) fn consumer_identified(context: &RequestContext<'_>, caller: &Caller<'_>) {
-    if_debug(|| {
+pub(super) fn log_consumer_identified(context: &RequestContext<'_>, caller: &Caller<'_>) {
+    run_if_debug_enabled(|| {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(context),
+            request_id = request_id_text(context),
             consumer = &*caller.consumer.name,
             anonymous = caller.is_anonymous(),
             "consumer identified"
@@ -59,25 +59,25 @@ pub(super) fn consumer_identified(context: &RequestContext<'_>, caller: &Caller<
 }
 
 /// Logs why the request's JWT was rejected.
-pub(super) fn token_rejected(context: &RequestContext<'_>, reason: TokenRejection) {
-    if_debug(
-        || debug!(target: REQUEST_TARGET, request_id = id(context), reason = reason.label(), "JWT rejected"),
+pub(super) fn log_token_rejected(context: &RequestContext<'_>, reason: TokenRejection) {
+    run_if_debug_enabled(
+        || debug!(target: REQUEST_TARGET, request_id = request_id_text(context), reason = reason.label(), "JWT rejected"),
     );
 }
 
 /// Logs the limit decision: one event for each window that was checked.
 #[inline]
-pub(super) fn limit_decision(context: &RequestContext<'_>, limits: &RateLimitState<'_>) {
-    if_debug(|| log_decision(context, limits));
+pub(super) fn log_decision_if_enabled(context: &RequestContext<'_>, limits: &RateLimitState<'_>) {
+    run_if_debug_enabled(|| log_decision(context, limits));
 }
 
 fn log_decision(context: &RequestContext<'_>, limits: &RateLimitState<'_>) {
-    let (request_id, shared) = (id(context), context.shared());
-    for rule in limits.shadow_denials(shared) {
+    let (request_id, shared) = (request_id_text(context), context.shared());
+    for rule in limits.shadow_denying_rules(shared) {
         debug!(target: REQUEST_TARGET, request_id, rule, outcome = "shadow-denied", "rate limit decision");
     }
     let Some(decision) = &limits.decision else {
-        match limits.log_outcome(shared) {
+        match limits.access_log_decision(shared) {
             Some(LimitDecision::Denied(denial)) => debug!(
                 target: REQUEST_TARGET,
                 request_id,
@@ -114,12 +114,12 @@ fn log_decision(context: &RequestContext<'_>, limits: &RateLimitState<'_>) {
 
 /// Logs the final status and its source. `origin` is `None` if the client disconnected before there was a response.
 #[inline]
-pub(super) fn request_finished(
+pub(super) fn log_request_finished(
     context: &RequestContext<'_>,
     status: StatusCode,
     origin: Option<&ResponseOrigin>,
 ) {
-    if_debug(move || {
+    run_if_debug_enabled(move || {
         let (source, rejection) = match origin {
             Some(ResponseOrigin::Upstream(_)) => ("upstream", None),
             Some(ResponseOrigin::Route) => ("route", None),
@@ -132,7 +132,7 @@ pub(super) fn request_finished(
         };
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(context),
+            request_id = request_id_text(context),
             status = status.as_u16(),
             source,
             reason = rejection.map(Rejection::default_message),
@@ -143,6 +143,6 @@ pub(super) fn request_finished(
     });
 }
 
-fn id<'r>(context: &'r RequestContext<'_>) -> &'r str {
+fn request_id_text<'r>(context: &'r RequestContext<'_>) -> &'r str {
     context.request_id.to_str().unwrap_or_default()
 }

@@ -23,15 +23,15 @@ use crate::local_reply::Rejection;
 use crate::protocol::body::{InboundBody, RequestBody, UploadMonitor};
 use crate::protocol::headers::forwarded::X_FORWARDED_PREFIX;
 use crate::protocol::headers::hop_by_hop;
-use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderLines};
+use crate::protocol::headers::writer::{ADDED_HEADERS_CAPACITY_BYTES, HeaderLines};
 use crate::protocol::http1::Violation;
 use crate::route::policy::authentication;
 use crate::runtime::memory_budget::Pressure;
-use crate::upstream::{Attempts, ForwardParams, HashInput, SendOptions, UpstreamError};
+use crate::upstream::{ForwardParams, HashInput, RequestAttempts, SendOptions, UpstreamError};
 
 /// A request that is ready to be sent to its upstream.
 pub(super) struct OutboundRequest<'r> {
-    attempts: Attempts<'r>,
+    attempts: RequestAttempts<'r>,
     /// The protocols in the client's `Upgrade` header, if it requests a tunnel.
     upgrade: Option<HeaderValue>,
     /// The progress of the request body, if it is an HTTP/2 stream.
@@ -59,21 +59,21 @@ impl<'r> OutboundRequest<'r> {
             added.apply_to_request(config, &mut headers);
             headers
         });
-        let hash = upstream.hash(&HashInput {
+        let hash = upstream.hash_request(&HashInput {
             headers: report
                 .policy_state()
-                .new_session()
+                .new_session_cookie_header()
                 .or(approved.as_ref())
                 .unwrap_or(&parts.headers),
             uri: &parts.uri,
-            client,
+            client_ip: client,
             consumer: target.caller.as_ref().map(|caller| &*caller.consumer.name),
         });
         let version = std::mem::replace(&mut parts.version, Version::HTTP_11);
-        let is_inspected = route.needs_request_headers() || forwarding.needs_headers();
-        let mut lines =
-            (upstream.is_http1() && !is_inspected).then(|| HeaderLines::with_capacity(ADDED_HEADER_BYTES));
-        hop_by_hop::prepare_request(
+        let is_inspected = route.needs_request_headers() || forwarding.needs_request_headers();
+        let mut lines = (upstream.is_http1_only() && !is_inspected)
+            .then(|| HeaderLines::with_capacity(ADDED_HEADERS_CAPACITY_BYTES));
+        hop_by_hop::prepare_upstream_headers(
             (&mut parts.headers, lines.as_mut()),
             version,
             (context.connection.peer(), client),
@@ -104,7 +104,7 @@ impl<'r> OutboundRequest<'r> {
         let path = set_caller_headers(target, context.shared().has_auth, &mut parts.headers);
         route.apply_to_request(report.policy_state(), &mut parts.headers);
         if let Some(span) = report.span() {
-            span.pass_on(&mut parts.headers);
+            span.inject_trace_context(&mut parts.headers);
         }
         forwarding.rewrite_headers(&mut parts.headers, &parts.uri, target.caller.as_ref());
         let bytes_max = [
@@ -142,20 +142,20 @@ impl<'r> OutboundRequest<'r> {
             request_id: &context.request_id,
             is_mirror: false,
             path,
-            hash,
-            shard: context.connection.worker().metrics_shard(),
+            balancing_hash: hash,
+            metrics_shard: context.connection.worker().metrics_shard(),
             pinned: context.connection.pinned_upstream(),
-            started: Instant::now(),
+            started_at: Instant::now(),
             timeouts: forwarding.timeouts,
             options: SendOptions {
-                header_lines: lines.unwrap_or_default(),
-                allows_raw_lines: version < Version::HTTP_2 && !report.inspects_response(),
+                extra_header_lines: lines.unwrap_or_default(),
+                allows_raw_response_headers: version < Version::HTTP_2 && !report.needs_response_headers(),
                 interim_responder: hints,
                 is_memory_low: context.connection.worker().memory().pressure() > Pressure::Normal,
             },
         };
         Self {
-            attempts: Attempts::new(upstream, params, request),
+            attempts: RequestAttempts::new(upstream, params, request),
             upgrade,
             upload,
         }
@@ -169,8 +169,8 @@ impl<'r> OutboundRequest<'r> {
         &mut self,
         context: &RequestContext<'_>,
     ) -> Result<ForwardedResponse, LocalReply> {
-        let sent_at = self.attempts.started();
-        let answer = self.attempts.response().await;
+        let sent_at = self.attempts.started_at();
+        let answer = self.attempts.fetch_response().await;
         let (attempts, upload) = (&self.attempts, self.upload.as_deref());
         let reject = |error| {
             attempts.record_failure(&error);
@@ -208,10 +208,11 @@ fn set_caller_headers<'r>(
     }
     let authentication = target.route.authentication.as_ref();
     if let Some(authentication) = authentication {
-        authentication.strip_headers(headers);
+        authentication.strip_credential_headers(headers);
     }
     authentication::set_consumer_headers(target.caller.as_ref(), headers);
-    let hidden = authentication.and_then(|authentication| authentication.strip_query(&target.path));
+    let hidden =
+        authentication.and_then(|authentication| authentication.strip_query_credentials(&target.path));
     hidden.map_or(Cow::Borrowed(&target.path), Cow::Owned)
 }
 
@@ -225,10 +226,10 @@ fn to_rejection(
     let body_error = if is_too_slow {
         Some(Violation::BodyTooSlow)
     } else {
-        context.connection.io_state().violation()
+        context.connection.io_state().body_violation()
     };
     if let (UpstreamError::ClientGone, Some(violation)) = (&error, body_error) {
-        return Rejection::Protocol(violation);
+        return Rejection::ProtocolViolation(violation);
     }
     Rejection::Upstream(error)
 }

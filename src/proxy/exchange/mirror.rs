@@ -17,10 +17,12 @@ use super::response::body::discard;
 use crate::connection::worker::Worker;
 use crate::protocol::body::RequestBody;
 use crate::route::Forwarding;
-use crate::upstream::{Attempts, ForwardParams, HashInput, MirrorPermit, PinnedConnection, SendOptions};
+use crate::upstream::{
+    ForwardParams, HashInput, MirrorPermit, PinnedConnection, RequestAttempts, SendOptions,
+};
 
 /// How long a mirror's response is read so that its connection can be reused. Most responses end within this time.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends copies of a request to the mirrors of its route, with the same `head` as for the upstream, once `body` has been
 /// forwarded.
@@ -64,27 +66,27 @@ async fn send(
 ) {
     worker.metrics_shard().requests_mirrored.add(1);
     let upstream = permit.upstream();
-    let hash = upstream.hash(&HashInput {
+    let hash = upstream.hash_request(&HashInput {
         headers: request.headers(),
         uri: &path.clone().into(),
-        client,
+        client_ip: client,
         consumer: None,
     });
     let params = ForwardParams {
         request_id,
         is_mirror: true,
         path: Cow::Owned(path),
-        hash,
-        shard: worker.metrics_shard(),
+        balancing_hash: hash,
+        metrics_shard: worker.metrics_shard(),
         // A mirrored request never uses the client's pinned connection.
         pinned: &Rc::<PinnedConnection>::default(),
-        started: Instant::now(),
+        started_at: Instant::now(),
         timeouts: upstream.timeouts(),
         options: SendOptions::default(),
     };
-    let mut attempts = Attempts::new(upstream, params, request);
-    match attempts.response().await {
-        Ok(reply) => drop(tokio::time::timeout(DRAIN_TIMEOUT, discard(reply)).await),
+    let mut attempts = RequestAttempts::new(upstream, params, request);
+    match attempts.fetch_response().await {
+        Ok(reply) => drop(tokio::time::timeout(RESPONSE_DRAIN_TIMEOUT, discard(reply)).await),
         Err(error) => attempts.record_failure(&error),
     }
 }

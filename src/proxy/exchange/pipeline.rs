@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use http::{Request, Response};
 
-use super::admission::admit::{AdmissionFuture, dispatch};
+use super::admission::admit::{AdmissionFuture, dispatch_admission};
 use super::admission::target::ForwardTarget;
 use super::auth::consumer::{AuthenticatedRequest, identify, try_identify};
 use super::auth::{basic, external, failed_logins};
@@ -28,7 +28,7 @@ use crate::protocol::body::{InboundBody, discard};
 use crate::runtime::deferred::{BoxedFuture, boxed, ready_later, ready_now};
 
 /// Returns the target of `request`, or the reply that Weir sends instead.
-pub(super) fn decide<'r, 'c>(
+pub(super) fn route_and_admit<'r, 'c>(
     context: &'c RequestContext<'c>,
     request: &'r Request<InboundBody>,
     report: &'r mut RequestReport<'c>,
@@ -44,8 +44,8 @@ pub(super) fn decide<'r, 'c>(
         || failed_logins::has_failure_limit(&routed);
     match (!may_wait).then(|| try_identify(&routed, report)).flatten() {
         Some(Ok(caller)) => {
-            let destination = routed.next_destination();
-            dispatch(AuthenticatedRequest::new(routed, caller), destination, report)
+            let destination = routed.select_destination();
+            dispatch_admission(AuthenticatedRequest::new(routed, caller), destination, report)
         }
         Some(Err(rejection)) => ready_now(Err(rejection.into())),
         None => ready_later(authenticate(routed, report)),
@@ -60,9 +60,9 @@ fn check_and_route<'r, 'c>(
 where
     'c: 'r,
 {
-    context.check(request)?;
+    context.validate_request(request)?;
     let routed = route(context, request, context.host(), report)?;
-    context.check_memory(request)?;
+    context.check_memory_pressure(request)?;
     Ok(routed)
 }
 
@@ -78,33 +78,33 @@ async fn authenticate<'c>(
     }
     let mut reject = |status, routed: &RoutedRequest<'_, 'c>, report: &mut RequestReport<'c>| {
         if let Some(attempt) = attempt.take() {
-            attempt.reject(status, routed, &mut report.limits);
+            attempt.count_failure(status, routed, &mut report.limits);
         }
     };
     let caller = identify(&routed, report).await;
     let caller = caller.inspect_err(|rejection| reject(rejection.status(), &routed, report))?;
     if let Some(users) = &route.basic_auth {
         let client = context.client_ip(request.headers());
-        let checked = basic::check(users, request.headers(), client).await;
+        let checked = basic::check_basic_auth(users, request.headers(), client).await;
         checked.inspect_err(|rejection| reject(rejection.status(), &routed, report))?;
     }
     let approved;
     let mut authed = AuthenticatedRequest::new(routed, caller);
     if let Some(service) = &route.external_auth {
         // Boxed to keep the future of other routes small.
-        let checked = Box::pin(external::check(&authed, service, report)).await;
+        let checked = Box::pin(external::check_external_auth(&authed, service, report)).await;
         approved = checked
             .inspect_err(|reply| reject(failed_logins::denial_status(reply), &authed.routed, report))?;
         authed.routed.request = &approved;
     }
     if let Some(attempt) = attempt {
-        attempt.release(context.shared());
+        attempt.release_reservations(context.shared());
     }
     if let Some(settings) = &route.llm {
         return Box::pin(admit::admit(authed, request.body().clone(), settings, report)).await;
     }
-    let destination = authed.routed.next_destination();
-    dispatch(authed, destination, report).await
+    let destination = authed.routed.select_destination();
+    dispatch_admission(authed, destination, report).await
 }
 
 /// The result of a request. Every failure becomes a response, except for a malformed HTTP/2 request, whose stream is reset.
@@ -126,13 +126,13 @@ pub(crate) fn serve(
         let in_flight = RequestGuard::new(&connection);
         let plan = connection.config();
         let context = RequestContext::new(&connection, &plan, &mut request);
-        debug_events::request_received(&context, &request);
+        debug_events::log_request_received(&context, &request);
         let mut report = RequestReport::new(&context, &request);
         // The block keeps the reply, which is large, out of the future.
         let announcing = {
             let decided = request
                 .body()
-                .unless_evicted(pin!(decide(&context, &request, &mut report)))
+                .await_admission_unless_evicted(pin!(route_and_admit(&context, &request, &mut report)))
                 .await;
             let mut is_read = false;
             let reply = match decided.unwrap_or_else(|| Err(context.reject_for_memory().into())) {
@@ -168,19 +168,19 @@ fn finish_response<'r>(
     let is_last = context.has_body && reply.is_err() && !is_read;
     in_flight.slots = std::mem::take(&mut report.limits.slots);
     let mut response = ClientResponse::new(reply, report, in_flight);
-    report.limits.settle(context, &response);
+    report.limits.count_response_costs(context, &response);
     if context.is_forward_auth
         && let Some(decision) = &mut report.limits.decision
     {
-        context.shared().decider().omit_concurrency(decision);
+        context.shared().decider().strip_concurrency_limits(decision);
     }
-    let Some(announcement) = report.limits.take_announcement() else {
+    let Some(announcement) = report.limits.take_count_announcement() else {
         response.finish(context, report, is_last);
         report.log(&mut response);
         return ControlFlow::Break(response.response);
     };
     ControlFlow::Continue(boxed(async move {
-        announcement.sent().await;
+        announcement.wait_until_sent().await;
         response.finish(context, report, is_last);
         report.log(&mut response);
         response.response

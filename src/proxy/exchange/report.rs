@@ -13,7 +13,7 @@ use super::response::reply::{ClientResponse, ResponseOrigin};
 use crate::local_reply::Rejection;
 use crate::protocol::body::InboundBody;
 use crate::route::policy::authentication::without_credentials;
-use crate::route::{Destination, PolicyState, RouteState};
+use crate::route::{Destination, RequestPolicyState, RouteState};
 use crate::telemetry::access_log::{AccessEntry, RequestOutcome};
 use crate::telemetry::metrics::{RefusalReason, ResponseCounts};
 use crate::telemetry::trace::RequestSpan;
@@ -32,7 +32,7 @@ pub(super) struct RequestReport<'c> {
     /// The destination that the route selected.
     destination: Option<&'c Destination>,
     /// The values that the route's policies recorded for the upstream request and the response.
-    policy_state: PolicyState,
+    policy_state: RequestPolicyState,
     /// The caller, if the route authenticates requests.
     caller: Option<Caller<'c>>,
     token_rejection: Option<TokenRejection>,
@@ -50,7 +50,7 @@ impl<'c> RequestReport<'c> {
         let span = context.shared().tracer().and_then(|tracer| {
             let connection = &context.connection;
             let rng = &mut *connection.worker().rng();
-            tracer.begin(
+            tracer.start_span(
                 (request.method(), request.headers()),
                 connection.peer().is_trusted,
                 rng,
@@ -60,7 +60,7 @@ impl<'c> RequestReport<'c> {
             context,
             route: None,
             destination: None,
-            policy_state: PolicyState::default(),
+            policy_state: RequestPolicyState::default(),
             caller: None,
             token_rejection: None,
             auth_headers: None,
@@ -72,7 +72,7 @@ impl<'c> RequestReport<'c> {
     }
 
     /// Records the matched `route`. Returns the storage for the values that its policies need later.
-    pub(super) fn set_route(&mut self, route: &'c RouteState) -> &mut PolicyState {
+    pub(super) fn set_route(&mut self, route: &'c RouteState) -> &mut RequestPolicyState {
         self.route = Some(route);
         self.destination = Some(&route.destination);
         &mut self.policy_state
@@ -92,7 +92,7 @@ impl<'c> RequestReport<'c> {
     pub(super) fn record_token_rejection(&mut self, reason: TokenRejection) {
         let shard = self.context.connection.worker().metrics_shard();
         shard.record_jwt_rejection(reason);
-        debug_events::token_rejected(self.context, reason);
+        debug_events::log_token_rejected(self.context, reason);
         self.token_rejection = Some(reason);
     }
 
@@ -116,7 +116,7 @@ impl<'c> RequestReport<'c> {
     }
 
     /// Returns whether the route or the rate limits may inspect any response header.
-    pub(super) fn inspects_response(&self) -> bool {
+    pub(super) fn needs_response_headers(&self) -> bool {
         let hides_cost = |destination: &Destination| destination.charge_plan.has_cost_headers();
         let limits_need_headers =
             self.limits.needs_response_headers() || self.destination.is_some_and(hides_cost);
@@ -124,14 +124,14 @@ impl<'c> RequestReport<'c> {
     }
 
     /// Returns the values that the route's policies recorded.
-    pub(super) fn policy_state(&self) -> &PolicyState {
+    pub(super) fn policy_state(&self) -> &RequestPolicyState {
         &self.policy_state
     }
 
     /// Records the outcome in metrics and the trace, and hands the access log entry to the response body, which completes it.
     pub(super) fn log(&mut self, response: &mut ClientResponse) {
         let status = response.status();
-        debug_events::request_finished(self.context, status, Some(&response.origin));
+        debug_events::log_request_finished(self.context, status, Some(&response.origin));
         if let Some(span) = self.span.take() {
             span.end(&self.outcome(status, Some(&response.origin)));
         }
@@ -185,13 +185,13 @@ impl<'c> RequestReport<'c> {
                 .and_then(|destination| shared.upstream_name(destination))
                 .map(str::to_owned),
             upstream_time,
-            limit_decision: self.limits.log_outcome(shared),
-            counted_client: self.limits.counted_client(),
-            costs: self.limits.costs(shared),
+            limit_decision: self.limits.access_log_decision(shared),
+            rate_limit_identity: self.limits.counted_client(),
+            costs_by_rule: self.limits.costs(shared),
             usage: None,
-            shadow_denials: self.limits.shadow_denials(shared),
-            rejection,
-            token_rejection: self.token_rejection.map(TokenRejection::label),
+            denying_shadow_rules: self.limits.shadow_denying_rules(shared),
+            rejection_reason: rejection,
+            jwt_rejection_reason: self.token_rejection.map(TokenRejection::label),
         }
     }
 }
@@ -205,8 +205,8 @@ impl Drop for RequestReport<'_> {
         let status = StatusCode::from_u16(CLIENT_CLOSED_STATUS).unwrap_or(StatusCode::REQUEST_TIMEOUT);
         let shard = self.context.connection.worker().metrics_shard();
         shard.rejected(RefusalReason::ClientGone);
-        debug_events::request_finished(self.context, status, None);
-        self.limits.settle_on_disconnect(self.context);
+        debug_events::log_request_finished(self.context, status, None);
+        self.limits.count_costs_on_disconnect(self.context);
         if let Some(responses) = self.response_counters() {
             responses.add(status, self.context.started_at.elapsed());
         }
@@ -216,7 +216,7 @@ impl Drop for RequestReport<'_> {
         if let Some(mut entry) = self.log_entry.take() {
             entry.set_outcome(self.outcome(status, None));
             if let Some(meter) = &self.limits.usage_meter {
-                meter.log(&mut entry);
+                meter.add_to_access_log(&mut entry);
             }
         }
     }
@@ -229,10 +229,10 @@ fn begin_log_entry(context: &RequestContext<'_>, request: &Request<InboundBody>)
     let client = context.client_ip(request.headers());
     let client = context.connection.peer().format_address(client);
     let rng = &mut *context.connection.worker().rng();
-    let mut entry = log.begin(request, &client, context.started_at, rng)?;
+    let mut entry = log.begin_sampled_entry(request, &client, context.started_at, rng)?;
     // The credentials of all routes are removed, because a rejected request may have no route yet.
     let target = request.uri().path_and_query();
-    let hidden = target.and_then(|target| without_credentials(&shared.query_credentials, target));
+    let hidden = target.and_then(|target| without_credentials(&shared.query_credential_sources, target));
     if let Some(hidden) = hidden {
         entry.set_target(hidden);
     }

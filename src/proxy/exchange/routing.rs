@@ -17,7 +17,7 @@ use crate::protocol::headers::forwarded::client_scheme;
 use crate::rate_limit::charge::RequestAttrs;
 use crate::route::{
     ActionInput, Destination, MatchInput, PathForm, PolicyContext, ResolvedRoute, RouteOutcome, RouteState,
-    are_unambiguous, has_percent_encoding, is_as_strict_as_decoded, may_keep_dot_segments,
+    are_escaped_slashes_unambiguous, has_percent_encoding, is_as_strict_as_decoded, may_keep_dot_segments,
     route_with_parameters,
 };
 use crate::state::shared::ProxyShared;
@@ -49,11 +49,11 @@ pub(super) fn route<'r, 'c>(
 ) -> Result<RoutedRequest<'r, 'c>, LocalReply> {
     let shared = context.shared();
     let slashes = shared.config().routing.escaped_slashes;
-    let path = RequestPath::try_new(request.uri().path(), slashes).map_err(bad_path)?;
+    let path = RequestPath::try_new(request.uri().path(), slashes).map_err(bad_path_rejection)?;
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
     let scheme = client_scheme(request.headers(), context.connection.peer());
     let lookup = MatchInput {
-        listener: context.listener_index,
+        listener_index: context.listener_index,
         host,
         path: path.normal(),
         method: request.method(),
@@ -62,13 +62,13 @@ pub(super) fn route<'r, 'c>(
         scheme,
     };
     let Some(found @ (route, hit, form)) = find_route(shared, &path, &lookup)? else {
-        debug_events::route_matched(context, host, None);
+        debug_events::log_route_matched(context, host, None);
         return Err(Rejection::NoRoute.into());
     };
-    if let Some(decoded) = path.decoded() {
+    if let Some(decoded) = path.punctuation_decoded() {
         check_decoded_path(shared, (&path, found), decoded, &lookup)?;
     }
-    debug_events::route_matched(context, host, Some(route));
+    debug_events::log_route_matched(context, host, Some(route));
     let marks = report.set_route(route);
     let visitor = RequestPolicyContext {
         context,
@@ -100,13 +100,13 @@ fn find_route<'c>(
     path: &RequestPath<'_>,
     lookup: &MatchInput<'_>,
 ) -> Result<Option<ResolvedRoute<'c>>, Rejection> {
-    if path.has_readings() && !are_unambiguous(path, lookup, |lookup| shared.route(lookup)) {
-        return Err(bad_path(PathError::AmbiguousSlash));
+    if path.has_readings() && !are_escaped_slashes_unambiguous(path, lookup, |lookup| shared.route(lookup)) {
+        return Err(bad_path_rejection(PathError::AmbiguousSlash));
     }
     let Some((route, hit)) = shared.route(lookup) else {
         return Ok(None);
     };
-    if !path.has_parameters() {
+    if !path.has_matrix_parameters() {
         return Ok(Some((route, hit, PathForm::Literal)));
     }
     let (routes, slashes) = (&shared.config().routes, shared.config().routing.escaped_slashes);
@@ -131,7 +131,7 @@ fn check_decoded_path<'c>(
         return Ok(());
     }
     let (routes, slashes) = (&shared.config().routes, shared.config().routing.escaped_slashes);
-    let decoded = RequestPath::try_new(decoded, slashes).map_err(bad_path)?;
+    let decoded = RequestPath::try_new(decoded, slashes).map_err(bad_path_rejection)?;
     let other = find_route(
         shared,
         &decoded,
@@ -160,13 +160,13 @@ impl<'c> RoutedRequest<'_, 'c> {
         RequestAttrs {
             client_ip: context.client_ip(request.headers()),
             caller: None,
-            model: None,
+            llm_model: None,
             certificate: &context.connection.peer().certificate,
             method: request.method(),
             headers: request.headers(),
             host,
             path: self.path_form.select(&self.path),
-            counted_path: self.path.counted(),
+            rate_limit_path: self.path.counted(),
             query: request.uri().query().unwrap_or_default(),
             route: &self.route.name,
             upstream: context.shared().upstream_name(destination),
@@ -183,7 +183,7 @@ impl<'c> RoutedRequest<'_, 'c> {
     }
 
     /// Selects the destination of the request, and advances the weighted split if the route has several upstreams.
-    pub(super) fn next_destination(&self) -> &'c Destination {
+    pub(super) fn select_destination(&self) -> &'c Destination {
         let worker = self.context.connection.worker();
         self.route.next_destination(|split| worker.pick_backend(split))
     }
@@ -204,7 +204,7 @@ impl<'c> RoutedRequest<'_, 'c> {
         let slashes = self.context.shared().config().routing.escaped_slashes;
         destination
             .resolve(self.path_match, &original, slashes)
-            .map_err(bad_path)
+            .map_err(bad_path_rejection)
     }
 }
 
@@ -216,7 +216,7 @@ struct RequestPolicyContext<'r, 'c> {
 }
 
 impl PolicyContext for RequestPolicyContext<'_, '_> {
-    fn client(&self) -> IpAddr {
+    fn client_ip(&self) -> IpAddr {
         self.context.client_ip(self.request.headers())
     }
 
@@ -229,6 +229,6 @@ impl PolicyContext for RequestPolicyContext<'_, '_> {
     }
 }
 
-fn bad_path(error: PathError) -> Rejection {
+fn bad_path_rejection(error: PathError) -> Rejection {
     Rejection::BadRequest(error.message())
 }

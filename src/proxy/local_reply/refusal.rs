@@ -36,7 +36,7 @@ pub(crate) enum Rejection {
     /// Authentication could not be performed. Holds the error message.
     AuthUnavailable(&'static str),
     /// A rate limit rule rejects the request regardless of the remaining quota.
-    AccessDenied(DenyReason),
+    DeniedByRule(DenyReason),
     /// A rate limit is exceeded. Holds the rule's custom response, or Kong's default.
     RateLimited(Arc<DenialResponse>),
     /// The request has more headers than allowed.
@@ -44,18 +44,18 @@ pub(crate) enum Rejection {
     /// The request is `OPTIONS *`, which asks for the server's capabilities (RFC 9110 §9.3.7).
     OptionsAsterisk,
     /// The request violates HTTP/1, or exceeds a protocol limit.
-    Protocol(Violation),
+    ProtocolViolation(Violation),
     /// The `Expect` header has a value other than `100-continue`.
     ExpectationFailed,
     /// The request body has a transfer coding that Weir cannot forward.
-    UnsupportedCoding,
+    UnsupportedTransferCoding,
     /// The route's `ip_restriction` does not allow the client's address.
     IpRestricted {
         status: StatusCode,
         default_message: Box<str>,
     },
     /// A route with `llm` rejects the request's body or model, with this status and message.
-    Llm(StatusCode, Box<str>),
+    InvalidLlmRequest(StatusCode, Box<str>),
     /// The route has no upstream for the request, and responds with this status.
     NoUpstream(StatusCode),
     /// Forwarding the request to the upstream failed.
@@ -70,17 +70,19 @@ impl Rejection {
             Self::NoRoute => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
-            Self::AccessDenied(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
+            Self::DeniedByRule(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
             Self::JwksUnavailable | Self::Overloaded | Self::AuthUnavailable(_) => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
             Self::RateLimited(response) => response.status,
             Self::TooManyHeaders => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
             Self::OptionsAsterisk => StatusCode::OK,
-            Self::Protocol(violation) => violation.status(),
+            Self::ProtocolViolation(violation) => violation.status(),
             Self::ExpectationFailed => StatusCode::EXPECTATION_FAILED,
-            Self::UnsupportedCoding => StatusCode::NOT_IMPLEMENTED,
-            Self::IpRestricted { status, .. } | Self::Llm(status, _) | Self::NoUpstream(status) => *status,
+            Self::UnsupportedTransferCoding => StatusCode::NOT_IMPLEMENTED,
+            Self::IpRestricted { status, .. }
+            | Self::InvalidLlmRequest(status, _)
+            | Self::NoUpstream(status) => *status,
             Self::Upstream(error) => upstream_status(error),
         }
     }
@@ -88,22 +90,23 @@ impl Rejection {
     /// Returns the metric label, or `None` if the response is not counted as a rejection.
     pub(crate) fn reason(&self) -> Option<RefusalReason> {
         Some(match self {
-            Self::Llm(StatusCode::FORBIDDEN, _) => RefusalReason::Barred,
-            Self::Llm(StatusCode::PAYLOAD_TOO_LARGE, _) => RefusalReason::TooLarge,
-            Self::BadRequest(_) | Self::Llm(..) | Self::ExpectationFailed | Self::UnsupportedCoding => {
-                RefusalReason::Malformed
-            }
+            Self::InvalidLlmRequest(StatusCode::FORBIDDEN, _) => RefusalReason::Barred,
+            Self::InvalidLlmRequest(StatusCode::PAYLOAD_TOO_LARGE, _) => RefusalReason::TooLarge,
+            Self::BadRequest(_)
+            | Self::InvalidLlmRequest(..)
+            | Self::ExpectationFailed
+            | Self::UnsupportedTransferCoding => RefusalReason::Malformed,
             Self::NoRoute => RefusalReason::NoRoute,
             Self::IpRestricted { .. } => RefusalReason::Address,
             Self::MethodNotAllowed => RefusalReason::Method,
             Self::Unauthenticated { .. } => RefusalReason::Unauthenticated,
-            Self::AccessDenied(_) | Self::Forbidden(_) => RefusalReason::Barred,
+            Self::DeniedByRule(_) | Self::Forbidden(_) => RefusalReason::Barred,
             Self::JwksUnavailable | Self::AuthUnavailable(_) | Self::NoUpstream(_) => RefusalReason::Upstream,
             Self::RateLimited(_) => RefusalReason::RateLimit,
             Self::TooManyHeaders => RefusalReason::TooLarge,
             // Overload has its own counter.
             Self::OptionsAsterisk | Self::Overloaded => return None,
-            Self::Protocol(violation) => violation_reason(*violation),
+            Self::ProtocolViolation(violation) => violation_reason(*violation),
             Self::Upstream(UpstreamError::ClientStalled) => RefusalReason::TooSlow,
             Self::Upstream(UpstreamError::ClientGone) => RefusalReason::ClientGone,
             Self::Upstream(UpstreamError::BodyTooLarge) => RefusalReason::TooLarge,
@@ -125,7 +128,7 @@ impl Rejection {
     pub(crate) fn client_message(&self) -> &str {
         match self {
             Self::IpRestricted { default_message, .. } => default_message,
-            Self::Llm(_, message) => message,
+            Self::InvalidLlmRequest(_, message) => message,
             Self::RateLimited(response) => &response.message,
             _ => self.default_message(),
         }
@@ -141,18 +144,18 @@ impl Rejection {
             Self::Unauthenticated { .. } => "No API key found in request",
             Self::Overloaded => "the gateway is overloaded",
             Self::JwksUnavailable => "the token issuer's signing keys are not available yet",
-            Self::AccessDenied(DenyReason::Denylist) => "Access denied",
-            Self::AccessDenied(DenyReason::MissingKey) => {
+            Self::DeniedByRule(DenyReason::Denylist) => "Access denied",
+            Self::DeniedByRule(DenyReason::MissingKey) => {
                 "the request is missing a value required for rate limiting"
             }
             Self::RateLimited(_) => "API rate limit exceeded",
             Self::TooManyHeaders => "too many request headers",
             Self::OptionsAsterisk => "see the Allow header for supported methods",
-            Self::Protocol(violation) => violation.message(),
+            Self::ProtocolViolation(violation) => violation.message(),
             Self::ExpectationFailed => "unsupported Expect header: only 100-continue is supported",
-            Self::UnsupportedCoding => "unsupported Transfer-Encoding: only chunked is supported",
+            Self::UnsupportedTransferCoding => "unsupported Transfer-Encoding: only chunked is supported",
             Self::IpRestricted { .. } => "client IP address not allowed",
-            Self::Llm(..) => "invalid LLM request",
+            Self::InvalidLlmRequest(..) => "invalid LLM request",
             Self::NoUpstream(_) => "no upstream available for this route",
             Self::Upstream(error) => upstream_message(error),
         }
@@ -173,12 +176,12 @@ fn violation_reason(violation: Violation) -> RefusalReason {
 
 fn upstream_status(error: &UpstreamError) -> StatusCode {
     match error {
-        UpstreamError::Unresolved(_) | UpstreamError::Overloaded | UpstreamError::ResourcesExhausted(_) => {
-            StatusCode::SERVICE_UNAVAILABLE
-        }
+        UpstreamError::NameUnresolved(_)
+        | UpstreamError::NoConnectionCapacity
+        | UpstreamError::LocalResourcesExhausted(_) => StatusCode::SERVICE_UNAVAILABLE,
         UpstreamError::Connect(_)
         | UpstreamError::TlsHandshake(_)
-        | UpstreamError::Broken(_)
+        | UpstreamError::ConnectionBroken(_)
         | UpstreamError::InvalidResponse => StatusCode::BAD_GATEWAY,
         UpstreamError::ConnectTimeout | UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout => {
             StatusCode::GATEWAY_TIMEOUT
@@ -191,16 +194,16 @@ fn upstream_status(error: &UpstreamError) -> StatusCode {
 
 fn upstream_message(error: &UpstreamError) -> &'static str {
     match error {
-        UpstreamError::Unresolved(_) => "failed to resolve the upstream address",
+        UpstreamError::NameUnresolved(_) => "failed to resolve the upstream address",
         UpstreamError::Connect(_) | UpstreamError::TlsHandshake(_) => "failed to connect to the upstream",
         UpstreamError::ConnectTimeout => "upstream connect timeout",
-        UpstreamError::ResourcesExhausted(_) => {
+        UpstreamError::LocalResourcesExhausted(_) => {
             "the gateway has insufficient resources to open an upstream connection"
         }
-        UpstreamError::Overloaded => "upstream connection limit reached",
+        UpstreamError::NoConnectionCapacity => "upstream connection limit reached",
         UpstreamError::TotalTimeout => "total request timeout exceeded",
         UpstreamError::ResponseTimeout => "upstream response timeout",
-        UpstreamError::Broken(_) => "upstream closed the connection without a valid response",
+        UpstreamError::ConnectionBroken(_) => "upstream closed the connection without a valid response",
         UpstreamError::InvalidResponse => "invalid upstream response",
         UpstreamError::ClientStalled => "timed out waiting for the request body",
         UpstreamError::ClientGone => "client aborted the request",
@@ -213,7 +216,7 @@ mod tests {
     use http::{HeaderMap, header};
 
     use super::*;
-    use crate::local_reply::render::{BodyFormat, accepted_format, render};
+    use crate::local_reply::render::{BodyFormat, accepted_format, render_error_body};
 
     #[test]
     fn the_first_format_that_the_client_accepts_is_used() {
@@ -236,7 +239,7 @@ mod tests {
     #[test]
     fn a_request_id_cannot_break_out_of_the_body() {
         let id = HeaderValue::from_static("\"},\\<b>&");
-        let (_, json) = render(BodyFormat::Json, "a \"quoted\\\" word", None, &id);
+        let (_, json) = render_error_body(BodyFormat::Json, "a \"quoted\\\" word", None, &id);
         let parsed: serde_json::Value = serde_json::from_str(&json).unwrap();
         assert_eq!(parsed["request_id"], "\"},\\<b>&");
         assert_eq!(parsed["message"], "a \"quoted\\\" word");
@@ -244,7 +247,7 @@ mod tests {
             (BodyFormat::Html, "Fault: client"),
             (BodyFormat::Xml, "<fault>client</fault>"),
         ] {
-            let (_, text) = render(format, "m", Some("client"), &id);
+            let (_, text) = render_error_body(format, "m", Some("client"), &id);
             assert!(text.contains("&lt;b>&amp;") && text.contains(fault), "{text}");
         }
     }

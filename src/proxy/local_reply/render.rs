@@ -107,7 +107,7 @@ pub(crate) fn render_rejection<B>(
         _ => {
             let (content_type, text) = match llm {
                 Some(error) => error.render(rejection.status(), request_id),
-                None => render(
+                None => render_error_body(
                     format.format,
                     rejection.client_message(),
                     rejection.party_at_fault(),
@@ -144,7 +144,7 @@ pub(crate) fn render_rejection<B>(
 
 /// Returns the content type and body of an error. `message` may come from an operator and `request_id` from a trusted proxy, so
 /// both are escaped.
-pub(super) fn render(
+pub(super) fn render_error_body(
     format: BodyFormat,
     message: &str,
     fault: Option<&str>,

@@ -18,7 +18,7 @@ use weir_config::{
 use super::destination::NO_UPSTREAM_STATUS;
 use super::direct_response::{DirectResponse, StaticResponse};
 use super::matching::host::without_port;
-use super::rewrite::headers::apply;
+use super::rewrite::headers::apply_header_changes;
 use super::rewrite::path::{removed_prefix, rewrite_path};
 use super::rewrite::query::rewrite_query;
 use super::rewrite::template::{TemplateInput, Templates};
@@ -100,7 +100,7 @@ impl Action {
 
     /// Returns whether two paths, each with the match that selected it, are rewritten to the same upstream path, for a server
     /// that decodes slashes.
-    pub(super) fn rewrites_equally(&self, paths: [(&PathMatch, &str); 2]) -> bool {
+    pub(super) fn rewrites_to_same_path(&self, paths: [(&PathMatch, &str); 2]) -> bool {
         let Self::Forward(Forwarding {
             path_change: Some(change),
             ..
@@ -133,7 +133,7 @@ impl Action {
                 let response = DirectResponse::redirect(redirect.status, url);
                 Ok(RouteOutcome::Respond(Box::new(response)))
             }
-            Self::Respond(prepared) => Ok(RouteOutcome::Respond(Box::new(prepared.response()))),
+            Self::Respond(prepared) => Ok(RouteOutcome::Respond(Box::new(prepared.to_direct_response()))),
             Self::Reject(status) => Ok(RouteOutcome::Reject(*status)),
         }
     }
@@ -144,13 +144,13 @@ pub(crate) struct Forwarding {
     /// The index of the upstream in the configuration.
     pub(crate) upstream_index: usize,
     /// The path to forward for `/`: empty if the upstream's base path has no trailing slash.
-    root_path: &'static str,
+    upstream_path_for_root: &'static str,
     path_change: Option<PathChange>,
     forwarded_prefix: bool,
     host: UpstreamHost,
     header_changes: HeaderChanges,
     /// The header changes for this upstream only, applied after the route's.
-    upstream_headers: Option<Box<HeaderChanges>>,
+    upstream_header_changes: Option<Box<HeaderChanges>>,
     query_changes: QueryChanges,
     /// The templates in the header and query changes, which are expanded for each request.
     templates: Option<Box<Templates>>,
@@ -183,10 +183,10 @@ impl Forwarding {
         let upstream_headers = Some(&forward.own_headers).filter(|changes| !changes.is_empty());
         Self {
             upstream_index: upstream,
-            upstream_headers: upstream_headers.cloned().map(Box::new),
+            upstream_header_changes: upstream_headers.cloned().map(Box::new),
             timeouts: Timeouts::new(config).with_overrides(forward.response_timeout, forward.total_timeout),
             mirrors: forward.mirrors.iter().map(mirror_to).collect(),
-            root_path: if has_bare_root { "" } else { "/" },
+            upstream_path_for_root: if has_bare_root { "" } else { "/" },
             path_change: forward.path.clone(),
             forwarded_prefix: forward.forwarded_prefix,
             host: forward.host.clone(),
@@ -204,8 +204,8 @@ impl Forwarding {
     }
 
     /// Returns whether forwarding reads, changes or copies any request header other than `Host`.
-    pub(crate) fn needs_headers(&self) -> bool {
-        !self.header_changes.is_empty() || self.upstream_headers.is_some() || !self.mirrors.is_empty()
+    pub(crate) fn needs_request_headers(&self) -> bool {
+        !self.header_changes.is_empty() || self.upstream_header_changes.is_some() || !self.mirrors.is_empty()
     }
 
     /// Applies the route's header changes to a request for `uri` from `caller` that is otherwise ready to be sent. If `Host` is
@@ -217,7 +217,7 @@ impl Forwarding {
             UpstreamHost::Target => drop(headers.remove(header::HOST)),
             UpstreamHost::Fixed(host) => drop(headers.insert(header::HOST, host.clone())),
         }
-        apply(&changes, headers);
+        apply_header_changes(&changes, headers);
     }
 
     /// Applies the header changes for this upstream only. Call it after all other changes.
@@ -227,8 +227,8 @@ impl Forwarding {
         uri: &Uri,
         caller: Option<&Caller<'_>>,
     ) {
-        if let Some(changes) = &self.upstream_headers {
-            apply(&self.templates(changes, headers, uri, caller), headers);
+        if let Some(changes) = &self.upstream_header_changes {
+            apply_header_changes(&self.templates(changes, headers, uri, caller), headers);
         }
     }
 
@@ -268,7 +268,7 @@ impl Forwarding {
         };
         let mut changed = match &self.path_change {
             Some(change) => rewrite_path(change, matched, (&**request.path, &raw), slashes)?,
-            None if *request.path == "/" && self.root_path.is_empty() => String::new(),
+            None if *request.path == "/" && self.upstream_path_for_root.is_empty() => String::new(),
             None => match (raw.into_text(), request.target) {
                 (Cow::Borrowed(same), Some(sent))
                     if sent.as_str().starts_with(same) && self.query_changes.is_empty() =>
@@ -280,7 +280,7 @@ impl Forwarding {
         };
         if changed.is_empty() {
             changed.push_str(match &**request.path {
-                "/" => self.root_path,
+                "/" => self.upstream_path_for_root,
                 path if path.ends_with('/') => "/",
                 _ => "",
             });

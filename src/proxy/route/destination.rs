@@ -68,7 +68,7 @@ impl Destination {
     /// Applies the `idle_timeout` of its route.
     pub(super) fn set_idle_timeout(&mut self, timeout: std::time::Duration) {
         if let Action::Forward(forwarding) = &mut self.action {
-            forwarding.timeouts.set_idle(timeout);
+            forwarding.timeouts.set_idle_timeout(timeout);
         }
     }
 

@@ -21,7 +21,7 @@ impl StaticResponse {
         }
     }
 
-    pub(super) fn response(&self) -> DirectResponse {
+    pub(super) fn to_direct_response(&self) -> DirectResponse {
         let content_type = self.content_type.clone();
         DirectResponse {
             status: self.status,

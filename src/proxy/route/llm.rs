@@ -11,7 +11,7 @@ use super::{Destination, UpstreamsByName};
 /// The state of a route with `llm`.
 #[derive(PartialEq)]
 pub(crate) struct LlmRoute {
-    pub(crate) requests_usage: bool,
+    pub(crate) injects_include_usage: bool,
     /// Each pattern with the index of its upstream, the most specific first. Empty if all models are allowed.
     upstream_by_model: Vec<(String, usize)>,
 }
@@ -23,10 +23,10 @@ impl LlmRoute {
             let (index, _) = upstream.expect("a validated configuration has the upstreams of `llm.models`");
             (pattern.clone(), *index)
         };
-        let mut models: Vec<_> = config.models.iter().map(indexed).collect();
+        let mut models: Vec<_> = config.upstreams_by_model.iter().map(indexed).collect();
         models.sort_by_key(|(pattern, _)| (pattern.ends_with('*'), Reverse(pattern.len())));
         Self {
-            requests_usage: config.include_usage,
+            injects_include_usage: config.requests_stream_usage,
             upstream_by_model: models,
         }
     }

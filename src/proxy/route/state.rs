@@ -13,7 +13,7 @@ use crate::route::destination::{Destination, LimitsAndCounters, WeightedSplit};
 use crate::route::direct_response::DirectResponse;
 use crate::route::llm::LlmRoute;
 use crate::route::policy::authentication::RouteAuth;
-use crate::route::policy::checks::{PolicyChecks, PolicyContext, PolicyState};
+use crate::route::policy::checks::{PolicyChecks, PolicyContext, RequestPolicyState};
 use crate::route::rewrite;
 
 /// A route, compiled from its configuration.
@@ -110,7 +110,7 @@ impl RouteState {
         &self,
         request: (&Method, &HeaderMap),
         context: &impl PolicyContext,
-        state: &mut PolicyState,
+        state: &mut RequestPolicyState,
     ) -> Result<Option<DirectResponse>, Rejection> {
         match &self.policies {
             Some(policies) => policies.admit(request, context, state),
@@ -146,21 +146,26 @@ impl RouteState {
     }
 
     /// Adds the headers that the route's policies set on a request for the upstream.
-    pub(crate) fn apply_to_request(&self, state: &PolicyState, headers: &mut HeaderMap) {
+    pub(crate) fn apply_to_request(&self, state: &RequestPolicyState, headers: &mut HeaderMap) {
         if let Some(policies) = &self.policies {
             policies.apply_to_request(state, headers);
         }
     }
 
     /// Applies the route's policies and header changes to a response. `is_rejection` is set for an error that Weir generates.
-    pub(crate) fn apply_to_response(&self, state: &PolicyState, headers: &mut HeaderMap, is_rejection: bool) {
+    pub(crate) fn apply_to_response(
+        &self,
+        state: &RequestPolicyState,
+        headers: &mut HeaderMap,
+        is_rejection: bool,
+    ) {
         if let Some(policies) = &self.policies {
             policies.apply_to_response(state, headers);
         }
         if let Some(changes) = &self.response_changes
             && (changes.always || !is_rejection)
         {
-            rewrite::headers::apply(&changes.headers, headers);
+            rewrite::headers::apply_header_changes(&changes.headers, headers);
         }
     }
 }

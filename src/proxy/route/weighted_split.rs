@@ -10,9 +10,9 @@ use crate::upstream::RoundRobin;
 
 /// The maximum splits tracked, which exceeds the possible number of routes. At this limit all entries are cleared, including
 /// those of removed routes.
-const SPLITS_MAX: usize = 20_000;
+const TRACKED_SPLITS_MAX: usize = 20_000;
 /// The maximum random offset at which a worker starts a round robin, so that workers do not all start with the same upstream.
-const START_OFFSET_MAX: usize = 256;
+const ROUND_ROBIN_START_MAX: usize = 256;
 
 /// The round robin state of all weighted splits. It survives reloads: otherwise an upstream with 1% of the weight would get no
 /// requests if the configuration changed every hundred requests.
@@ -23,12 +23,12 @@ impl SplitBalancer {
     /// Returns the index of the destination for the next request, or `None` if all weights are zero.
     pub(crate) fn next(&self, split: &WeightedSplit, rng: &mut impl RngCore) -> Option<usize> {
         let mut states = self.0.borrow_mut();
-        if states.len() >= SPLITS_MAX && !states.contains_key(&split.id) {
+        if states.len() >= TRACKED_SPLITS_MAX && !states.contains_key(&split.id) {
             states.clear();
         }
         let init = || {
             let mut states = RoundRobin::new(&split.weights, 0);
-            for _ in 0..rng.random_range(0..START_OFFSET_MAX) {
+            for _ in 0..rng.random_range(0..ROUND_ROBIN_START_MAX) {
                 states.next(&split.weights, |_| true);
             }
             states
@@ -46,7 +46,7 @@ mod tests {
 
     use super::*;
 
-    fn split(key: u64, weights: &[u32]) -> WeightedSplit {
+    fn build_split(key: u64, weights: &[u32]) -> WeightedSplit {
         WeightedSplit {
             id: key,
             weights: weights.into(),
@@ -59,7 +59,7 @@ mod tests {
         fn shares_of_two_are_exact_within_one_over_any_stretch(
             weights in (0_u32..=1_000_000, 1_u32..=1_000_000), seed in any::<u64>(), count in 1_u32..500
         ) {
-            let split = split(1, &[weights.0, weights.1]);
+            let split = build_split(1, &[weights.0, weights.1]);
             let (states, mut rng) = (SplitBalancer::default(), SmallRng::seed_from_u64(seed));
             let next = |_| states.next(&split, &mut rng);
             let first = (0..count).map(next).filter(|next| *next == Some(0)).count();
@@ -71,11 +71,11 @@ mod tests {
     #[test]
     fn zero_weights_select_nothing_and_too_many_routes_clear_the_state() {
         let (states, mut rng) = (SplitBalancer::default(), SmallRng::seed_from_u64(7));
-        assert_eq!(states.next(&split(1, &[]), &mut rng), None);
-        assert_eq!(states.next(&split(2, &[0, 0]), &mut rng), None);
-        for key in 0..SPLITS_MAX as u64 + 9 {
-            assert!(states.next(&split(key, &[1]), &mut rng).is_some());
+        assert_eq!(states.next(&build_split(1, &[]), &mut rng), None);
+        assert_eq!(states.next(&build_split(2, &[0, 0]), &mut rng), None);
+        for key in 0..TRACKED_SPLITS_MAX as u64 + 9 {
+            assert!(states.next(&build_split(key, &[1]), &mut rng).is_some());
         }
-        assert!(states.0.borrow().len() <= SPLITS_MAX);
+        assert!(states.0.borrow().len() <= TRACKED_SPLITS_MAX);
     }
 }

@@ -5,15 +5,15 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU8, AtomicU64};
 
-use weir_node::memory::usage::{MemoryUsage, default_budget_bytes};
+use weir_node::memory::usage::{MemoryUsageReader, default_budget_bytes};
 
 /// Percentages of the budget at which each level above `Normal` starts.
-const THRESHOLD_PERCENTS: [u64; 3] = [70, 85, 100];
+const PRESSURE_THRESHOLD_PERCENTS: [u64; 3] = [70, 85, 100];
 /// A level ends this far below its start, so that it does not change with every sample.
 const HYSTERESIS_PERCENT: u64 = 3;
 /// The cap on buffered HTTP/2 uploads. Upload windows grow until they reach this or a quarter of the budget. More would only
 /// hide a stalled upstream.
-const UPLOAD_BYTES_MAX: u64 = 128 << 20;
+const BUFFERED_UPLOAD_BYTES_MAX: u64 = 128 << 20;
 /// The cap on the buffered bodies of requests that are not being forwarded yet. They are also limited to an eighth of the
 /// budget.
 const WAITING_BODY_BYTES_MAX: u64 = 128 << 20;
@@ -32,25 +32,25 @@ pub(crate) enum Pressure {
 
 /// The node's memory budget and pressure level, shared by all workers.
 pub(crate) struct MemoryBudget {
-    usage: MemoryUsage,
+    usage: MemoryUsageReader,
     /// The budget in bytes if `proxy.memory_bytes_max` is not set.
     default_bytes_max: u64,
     bytes_max: AtomicU64,
     pressure: AtomicU8,
-    upload_bytes: AtomicU64,
-    waiting_bytes: AtomicU64,
+    buffered_upload_bytes: AtomicU64,
+    waiting_body_bytes: AtomicU64,
     /// Replaces the measurement unless it is zero, because tests share a process.
     #[cfg(test)]
-    pub(crate) simulated_bytes: AtomicU64,
+    pub(crate) simulated_used_bytes: AtomicU64,
 }
 
 impl Pressure {
     const ALL: [Self; 4] = [Self::Normal, Self::High, Self::Critical, Self::Exhausted];
 
     /// The level that follows this one when `used` bytes of `budget` are in use.
-    fn next(self, used: u64, budget: u64) -> Self {
+    fn level_for_usage(self, used: u64, budget: u64) -> Self {
         let percent = used.saturating_mul(100) / budget.max(1);
-        let levels = Self::ALL.into_iter().skip(1).zip(THRESHOLD_PERCENTS);
+        let levels = Self::ALL.into_iter().skip(1).zip(PRESSURE_THRESHOLD_PERCENTS);
         let mut reached = levels.filter(|(level, start)| {
             let margin = if *level <= self { HYSTERESIS_PERCENT } else { 0 };
             percent >= start - margin
@@ -67,14 +67,14 @@ impl MemoryBudget {
     pub(crate) fn new() -> Self {
         let default_bytes_max = default_budget_bytes();
         Self {
-            usage: MemoryUsage::open(),
+            usage: MemoryUsageReader::open(),
             default_bytes_max,
             bytes_max: AtomicU64::new(default_bytes_max),
             pressure: AtomicU8::new(Pressure::Normal as u8),
-            upload_bytes: AtomicU64::new(0),
-            waiting_bytes: AtomicU64::new(0),
+            buffered_upload_bytes: AtomicU64::new(0),
+            waiting_body_bytes: AtomicU64::new(0),
             #[cfg(test)]
-            simulated_bytes: AtomicU64::new(0),
+            simulated_used_bytes: AtomicU64::new(0),
         }
     }
 
@@ -91,7 +91,7 @@ impl MemoryBudget {
     /// Measures the memory in use; zero if the system does not report it.
     pub(crate) fn used_bytes(&self) -> u64 {
         #[cfg(test)]
-        if let simulated @ 1.. = self.simulated_bytes.load(Relaxed) {
+        if let simulated @ 1.. = self.simulated_used_bytes.load(Relaxed) {
             return simulated;
         }
         self.usage.bytes().unwrap_or(0)
@@ -103,9 +103,9 @@ impl MemoryBudget {
     }
 
     /// Updates the level, and returns the memory in use.
-    pub(crate) fn sample(&self) -> u64 {
+    pub(crate) fn sample_used_bytes(&self) -> u64 {
         let (used_bytes, budget_bytes) = (self.used_bytes(), self.bytes_max());
-        let pressure = self.pressure().next(used_bytes, budget_bytes);
+        let pressure = self.pressure().level_for_usage(used_bytes, budget_bytes);
         let before = Pressure::from_index(self.pressure.swap(pressure as u8, Relaxed));
         match (before >= Pressure::Critical, pressure >= Pressure::Critical) {
             (false, true) => weir_telemetry::log::warn!(
@@ -127,22 +127,22 @@ impl MemoryBudget {
 
     /// Whether HTTP/2 clients may get upload windows beyond the initial size.
     pub(crate) fn may_grow_upload_window(&self) -> bool {
-        self.upload_bytes() < UPLOAD_BYTES_MAX.min(self.bytes_max() / 4)
+        self.buffered_upload_bytes() < BUFFERED_UPLOAD_BYTES_MAX.min(self.bytes_max() / 4)
     }
 
     /// Bytes of HTTP/2 request bodies that wait for their upstreams.
-    pub(crate) fn upload_bytes(&self) -> u64 {
-        self.upload_bytes.load(Relaxed)
+    pub(crate) fn buffered_upload_bytes(&self) -> u64 {
+        self.buffered_upload_bytes.load(Relaxed)
     }
 
     /// Records that one connection's buffered uploads changed from `before` to `after` bytes.
-    pub(crate) fn change_upload_bytes(&self, before: usize, after: usize) {
-        adjust(&self.upload_bytes, before, after);
+    pub(crate) fn update_buffered_upload_bytes(&self, before: usize, after: usize) {
+        adjust_total(&self.buffered_upload_bytes, before, after);
     }
 
     /// Whether more may be buffered for requests that are not being forwarded yet.
     pub(crate) fn may_buffer_waiting_body(&self) -> bool {
-        self.pressure() == Pressure::Normal && self.waiting_bytes() <= self.waiting_bytes_max()
+        self.pressure() == Pressure::Normal && self.waiting_body_bytes() <= self.waiting_bytes_max()
     }
 
     /// Returns the limit on the bytes buffered for all requests that are not being forwarded yet.
@@ -151,17 +151,17 @@ impl MemoryBudget {
     }
 
     /// Returns the bytes buffered for requests that are not being forwarded yet, over any HTTP version.
-    pub(crate) fn waiting_bytes(&self) -> u64 {
-        self.waiting_bytes.load(Relaxed)
+    pub(crate) fn waiting_body_bytes(&self) -> u64 {
+        self.waiting_body_bytes.load(Relaxed)
     }
 
-    /// Records that one connection's share of [`Self::waiting_bytes`] changed from `before` to `after`.
-    pub(crate) fn change_waiting_bytes(&self, before: usize, after: usize) {
-        adjust(&self.waiting_bytes, before, after);
+    /// Records that one connection's share of [`Self::waiting_body_bytes`] changed from `before` to `after`.
+    pub(crate) fn update_waiting_body_bytes(&self, before: usize, after: usize) {
+        adjust_total(&self.waiting_body_bytes, before, after);
     }
 }
 
-fn adjust(total: &AtomicU64, before: usize, after: usize) {
+fn adjust_total(total: &AtomicU64, before: usize, after: usize) {
     if before != after {
         // The addition wraps, which subtracts for a decrease.
         total.fetch_add((after as u64).wrapping_sub(before as u64), Relaxed);
@@ -196,7 +196,7 @@ mod tests {
             .chain(falling)
             .chain([(5000, Exhausted), (0, Normal)])
         {
-            pressure = pressure.next(used, 1000);
+            pressure = pressure.level_for_usage(used, 1000);
             assert_eq!(pressure, expected, "{used}");
         }
     }

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, watch};
-use weir_io::sockets::{EXHAUSTED_PAUSE, is_connection_error};
+use weir_io::sockets::{FD_EXHAUSTION_PAUSE, is_connection_error};
 
 use crate::connection::listener::WorkerListener;
 use crate::connection::worker::Worker;
@@ -21,7 +21,7 @@ pub(crate) struct ListenerSocket {
 
 /// Runs the accept loop once `open` becomes true or its sender is dropped. At the connection limit it stops accepting, and new
 /// clients wait in the kernel's backlog.
-pub(crate) async fn accept(
+pub(crate) async fn run_accept_loop(
     worker: Rc<Worker>,
     listener: Rc<ListenerSocket>,
     mut open: watch::Receiver<bool>,
@@ -44,7 +44,7 @@ pub(crate) async fn accept(
                 if !std::mem::replace(&mut is_exhausted, true) {
                     weir_telemetry::log::warn!(%error, "failed to accept connections");
                 }
-                tokio::time::sleep(EXHAUSTED_PAUSE).await;
+                tokio::time::sleep(FD_EXHAUSTION_PAUSE).await;
             }
         }
     }
@@ -69,7 +69,7 @@ fn spawn_connection(
     peer: SocketAddr,
     permit: OwnedSemaphorePermit,
 ) {
-    let registered = worker.register(&listener.state, peer.ip(), permit);
+    let registered = worker.register_connection(&listener.state, peer.ip(), permit);
     let plan = registered.connection.config();
     let Some(settings) = plan.listener_options.get(listener.state.index()).cloned() else {
         return;

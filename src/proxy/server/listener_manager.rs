@@ -47,7 +47,7 @@ impl ListenerManager {
         for removed in self.accept_loops.extract_if(.., is_removed) {
             removed.close(&self.worker);
             let state = &removed.listener.state;
-            self.worker.signal_listener(state, Signal::Drain);
+            self.worker.signal_listener_connections(state, Signal::Drain);
             let timeout = plan.shared.config().proxy.drain_timeout;
             let (worker, state) = (Rc::clone(&self.worker), Rc::downgrade(state));
             spawn_local(async move {
@@ -70,7 +70,8 @@ impl ListenerManager {
     fn open(&mut self, socket: std::net::TcpListener, state: Rc<WorkerListener>) -> io::Result<()> {
         let socket = TcpListener::from_std(socket)?;
         let listener = Rc::new(ListenerSocket { socket, state });
-        let accepting = accept::accept(Rc::clone(&self.worker), Rc::clone(&listener), self.open.clone());
+        let accepting =
+            accept::run_accept_loop(Rc::clone(&self.worker), Rc::clone(&listener), self.open.clone());
         let task = spawn_local(accepting);
         self.accept_loops.push(AcceptLoop { listener, task });
         Ok(())
@@ -93,7 +94,7 @@ impl AcceptLoop {
 }
 
 fn abort_connections(worker: &Worker, state: &Rc<WorkerListener>) {
-    let connections = worker.abort_listener(state);
+    let connections = worker.abort_listener_connections(state);
     if connections > 0 {
         let address = state.bound_listener.address();
         weir_telemetry::log::warn!(

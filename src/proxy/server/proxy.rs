@@ -96,7 +96,7 @@ impl Proxy {
         let join = move || {
             let aborted = threads.into_iter().map(|thread| thread.join().unwrap_or(0)).sum();
             shared.access_log.iter().for_each(|log| log.flush());
-            shared.tracer().iter().for_each(|tracer| tracer.finish());
+            shared.tracer().iter().for_each(|tracer| tracer.shutdown());
             aborted
         };
         tokio::task::spawn_blocking(join).await.unwrap_or(0)
@@ -117,7 +117,7 @@ fn spawn_worker(
     let builder = std::thread::Builder::new().name(format!("weir-proxy-{index}"));
     let thread = builder.spawn(move || {
         let started = move |result| drop(report.send(result));
-        server::worker_thread::run(active, index, open, started, stopped)
+        server::worker_thread::run_worker(active, index, open, started, stopped)
     })?;
     let exited = |_| io::Error::other("a worker thread exited during startup");
     started.recv().map_err(exited)??;

@@ -146,7 +146,7 @@ impl Reloader {
         if !needing_restart.is_empty() {
             return Err(ReloadError::NeedsRestart(needing_restart));
         }
-        if let Some(conflict) = config.mode_conflict(shared.limiter().mode()) {
+        if let Some(conflict) = config.describe_sync_mode_conflict(shared.limiter().mode()) {
             return Err(ReloadError::Mode(conflict));
         }
         let live = shared.limiter().live_windows();
@@ -159,7 +159,7 @@ impl Reloader {
             .reconfigured(&config.upstreams, &config.dns, workers);
         upstreams.load_tls()?;
         let upstreams = Arc::new(upstreams);
-        let access_log = open_log(shared, &config)?;
+        let access_log = open_access_log(shared, &config)?;
         let upstream_tasks =
             MaintenanceThread::start(&upstreams, shared.metrics()).map_err(ReloadError::Thread)?;
         let mut tables = LookupTables::new(&config);
@@ -206,7 +206,7 @@ impl NextGeneration {
 
     /// Waits briefly for the host names of new upstream targets to resolve.
     pub async fn wait_for_dns(&self) {
-        let _ = tokio::time::timeout(DNS_WAIT_MAX, self.upstreams.wait_for_lookups()).await;
+        let _ = tokio::time::timeout(DNS_WAIT_MAX, self.upstreams.wait_for_first_lookups()).await;
     }
 
     /// Activates the configuration. It cannot fail and never waits, but it visits all counters if rules have changed, so do not
@@ -215,11 +215,11 @@ impl NextGeneration {
         let previous = self.active.current();
         let shared = &previous.shared;
         let shared = shared.next_generation(self.config, self.tables, self.upstreams, self.access_log);
-        shared.track_upstreams();
+        shared.register_upstream_metrics();
         if let Some(log) = &shared.access_log {
-            shared.metrics().track_log(log);
+            shared.metrics().track_access_log(log);
         }
-        report_listeners(&addresses(&previous.listeners), &addresses(&self.listeners));
+        log_listener_changes(&addresses(&previous.listeners), &addresses(&self.listeners));
         self.active.publish(ConfigGeneration {
             shared: shared.into(),
             listeners: self.listeners,
@@ -230,7 +230,7 @@ impl NextGeneration {
     }
 }
 
-fn report_listeners(previous: &[SocketAddr], next: &[SocketAddr]) {
+fn log_listener_changes(previous: &[SocketAddr], next: &[SocketAddr]) {
     for address in next.iter().filter(|address| !previous.contains(address)) {
         weir_telemetry::log::info!(%address, "listening");
     }
@@ -241,7 +241,7 @@ fn report_listeners(previous: &[SocketAddr], next: &[SocketAddr]) {
 
 /// Opens the access log of `config`. If its path is unchanged, the queue and thread are reused, so a stalled file neither
 /// delays reloads nor costs memory with each one.
-fn open_log(previous: &ProxyShared, config: &Config) -> Result<Option<Arc<AccessLog>>, ReloadError> {
+fn open_access_log(previous: &ProxyShared, config: &Config) -> Result<Option<Arc<AccessLog>>, ReloadError> {
     let log = &config.access_log;
     let is_file = matches!(log.path, AccessLogPath::File(_));
     if !is_file && *log == previous.config.access_log {

@@ -28,7 +28,7 @@ const TASKS_PER_IO_POLL: u32 = 512;
 
 /// Runs a worker until `stop` fires, and then until its connections have drained or the drain times out. Returns the number of
 /// aborted connections.
-pub(crate) fn run(
+pub(crate) fn run_worker(
     active: Arc<ActiveConfig>,
     index: usize,
     open: watch::Receiver<bool>,
@@ -82,9 +82,9 @@ async fn serve(
                 }
             }
         }
-        if worker.is_winding_down() && !is_signaled {
+        if worker.is_discouraging_reuse() && !is_signaled {
             is_signaled = true;
-            worker.signal_all(Signal::WindDown);
+            worker.signal_all(Signal::DiscourageReuse);
         }
     };
     listeners.close();
@@ -105,7 +105,7 @@ async fn run_ticker(worker: Rc<Worker>) {
         }
         worker.tick(&schedule.timeouts);
         let upstreams = plan.upstreams.iter();
-        upstreams.for_each(|upstream| upstream.close_idle(schedule.upstream_idle_ticks));
+        upstreams.for_each(|upstream| upstream.close_idle_connections(schedule.upstream_idle_ticks));
     }
 }
 

@@ -12,14 +12,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
 use weir_config::Config;
-use weir_node::memory::deferred_drop::DeferredArc;
+use weir_node::memory::deferred_drop::DeferredDropArc;
 
 use super::jwks::JwksRefresher;
 use super::listeners::{BoundListener, ListenerSet};
 use super::shared::ProxyShared;
 use crate::runtime::ticks::TickClock;
 use crate::transport::tls::{TlsTerminator, TlsWatcher};
-use crate::upstream::{MaintenanceThread, Upstream};
+use crate::upstream::{MaintenanceThread, WorkerUpstream};
 
 /// The settings for new connections to one listener.
 pub(crate) struct ListenerOptions {
@@ -28,7 +28,7 @@ pub(crate) struct ListenerOptions {
     /// Whether connections begin with a PROXY protocol header.
     pub(crate) proxy_protocol: bool,
     /// Whether any route of the listener has `tls_passthrough`.
-    pub(crate) has_passthrough: bool,
+    pub(crate) has_tls_passthrough: bool,
 }
 
 impl ListenerOptions {
@@ -41,7 +41,7 @@ impl ListenerOptions {
         let options = with_tls.enumerate().map(|(index, (listener, terminator))| Self {
             tls: terminator.cloned(),
             proxy_protocol: listener.proxy_protocol,
-            has_passthrough: !is_auth(index)
+            has_tls_passthrough: !is_auth(index)
                 && passthrough.iter().any(|route| {
                     let name = listener.name.as_ref();
                     route.listeners.is_empty() || name.is_some_and(|name| route.listeners.contains(name))
@@ -54,7 +54,7 @@ impl ListenerOptions {
 /// One immutable version of the configuration, shared by all workers.
 pub(crate) struct ConfigGeneration {
     /// The compiled configuration. Its last user may be a worker, so it is freed on another thread.
-    pub(crate) shared: DeferredArc<ProxyShared>,
+    pub(crate) shared: DeferredDropArc<ProxyShared>,
     /// The listeners, in configuration order.
     pub(crate) listeners: Vec<Arc<BoundListener>>,
     /// The TLS state of the listeners, whose files are watched for changes.
@@ -129,9 +129,9 @@ impl ActiveConfig {
 
 /// One worker's view of a configuration generation.
 pub(crate) struct WorkerConfig {
-    pub(crate) shared: DeferredArc<ProxyShared>,
+    pub(crate) shared: DeferredDropArc<ProxyShared>,
     /// The worker's load balancers, in configuration order.
-    pub(crate) upstreams: Vec<Rc<Upstream>>,
+    pub(crate) upstreams: Vec<Rc<WorkerUpstream>>,
     /// The listeners, in configuration order.
     pub(crate) listeners: Vec<Arc<BoundListener>>,
     /// The options of each listener, in the same order.
@@ -147,7 +147,7 @@ impl WorkerConfig {
         active: &ActiveConfig,
         index: usize,
         ticks: &Rc<TickClock>,
-        known: &[Rc<Upstream>],
+        known: &[Rc<WorkerUpstream>],
     ) -> Self {
         // The number must be read before the configuration.
         let generation = active.generation();
@@ -157,7 +157,7 @@ impl WorkerConfig {
         let known: HashMap<_, _> = known.iter().map(|it| (Arc::as_ptr(it.state()), it)).collect();
         let upstreams = shared.upstreams.states().iter().map(|state| {
             let kept = known.get(&Arc::as_ptr(state)).copied();
-            let new = || Rc::new(Upstream::new(state, (index, workers), ticks));
+            let new = || Rc::new(WorkerUpstream::new(state, (index, workers), ticks));
             kept.cloned().unwrap_or_else(new)
         });
         let options = ListenerOptions::from_config(shared.config(), &current.tls_watcher);

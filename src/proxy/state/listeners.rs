@@ -80,11 +80,11 @@ impl ListenerSet {
     }
 
     fn bind(&self, configured: SocketAddr, workers: usize) -> Result<Arc<BoundListener>, BindError> {
-        let bound = sockets::bind(configured, workers).or_else(|error| {
+        let bound = sockets::bind_per_thread(configured, workers).or_else(|error| {
             // The conflict may be with a listener of this process: one on a wider or narrower address, or one that is about to
             // close.
-            if error.kind() == io::ErrorKind::AddrInUse && self.overlaps(configured) {
-                sockets::bind_shared(configured, workers)
+            if error.kind() == io::ErrorKind::AddrInUse && self.conflicts_with(configured) {
+                sockets::bind_overlapping(configured, workers)
             } else {
                 Err(error)
             }
@@ -104,7 +104,7 @@ impl ListenerSet {
         Ok(listening)
     }
 
-    fn overlaps(&self, address: SocketAddr) -> bool {
+    fn conflicts_with(&self, address: SocketAddr) -> bool {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut known = known.iter().filter_map(Weak::upgrade);
         known.any(|one| addresses_conflict(one.address, address))
@@ -115,7 +115,7 @@ impl ListenerSet {
 mod tests {
     use super::*;
 
-    fn listeners(addresses: &[SocketAddr]) -> Vec<ListenerConfig> {
+    fn build_listener_configs(addresses: &[SocketAddr]) -> Vec<ListenerConfig> {
         addresses.iter().copied().map(ListenerConfig::from).collect()
     }
 
@@ -134,10 +134,14 @@ mod tests {
         let bound = ListenerSet::default();
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
         let [one, _] = free_addresses();
-        let first = bound.reconcile(&[], &listeners(&[one, any, any]), 2).unwrap();
+        let first = bound
+            .reconcile(&[], &build_listener_configs(&[one, any, any]), 2)
+            .unwrap();
         assert_eq!(first[0].address(), one);
         assert_ne!(first[1].address(), first[2].address());
-        let second = bound.reconcile(&first, &listeners(&[any, one]), 2).unwrap();
+        let second = bound
+            .reconcile(&first, &build_listener_configs(&[any, one]), 2)
+            .unwrap();
         assert!(Arc::ptr_eq(&second[0], &first[1]) && Arc::ptr_eq(&second[1], &first[0]));
     }
 
@@ -145,12 +149,21 @@ mod tests {
     fn an_address_in_use_is_named_unless_this_process_itself_has_a_part_of_it() {
         let bound = ListenerSet::default();
         let [narrow, wide] = free_addresses();
-        let first = bound.reconcile(&[], &listeners(&[narrow]), 2).unwrap();
-        let second = bound.reconcile(&first, &listeners(&[wide]), 2).unwrap();
+        let first = bound
+            .reconcile(&[], &build_listener_configs(&[narrow]), 2)
+            .unwrap();
+        let second = bound
+            .reconcile(&first, &build_listener_configs(&[wide]), 2)
+            .unwrap();
         drop(first);
-        let third = bound.reconcile(&second, &listeners(&[narrow]), 2).unwrap();
+        let third = bound
+            .reconcile(&second, &build_listener_configs(&[narrow]), 2)
+            .unwrap();
         let stranger = ListenerSet::default();
-        let refused = stranger.reconcile(&[], &listeners(&[narrow]), 2).err().unwrap();
+        let refused = stranger
+            .reconcile(&[], &build_listener_configs(&[narrow]), 2)
+            .err()
+            .unwrap();
         assert!(
             refused
                 .to_string()
@@ -158,13 +171,15 @@ mod tests {
             "{refused}"
         );
         drop((second, third));
-        stranger.reconcile(&[], &listeners(&[narrow]), 2).unwrap();
+        stranger
+            .reconcile(&[], &build_listener_configs(&[narrow]), 2)
+            .unwrap();
     }
 
     #[test]
     fn each_worker_takes_its_socket_once_and_none_of_a_closed_listener() {
         let bound = ListenerSet::default();
-        let any = listeners(&[([127, 0, 0, 1], 0).into()]);
+        let any = build_listener_configs(&[([127, 0, 0, 1], 0).into()]);
         let listening = bound.reconcile(&[], &any, 2).unwrap().remove(0);
         assert!(
             listening.take_socket(1).is_some()

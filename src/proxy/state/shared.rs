@@ -15,8 +15,8 @@ use weir_node::{Decider, RuleCounters};
 use super::connection_limit::ClientConnectionLimit;
 use super::jwks::JwksSignals;
 use crate::rate_limit::charge::{ChargePlan, RuleIndex};
-use crate::rate_limit::metering::Metering;
-use crate::route::policy::authentication::{RouteAuth, query_credentials};
+use crate::rate_limit::metering::MeteredRules;
+use crate::route::policy::authentication::{RouteAuth, query_credential_sources};
 use crate::route::{Destination, LlmRoute, MatchInput, MatchedRoute, RouteState, Router, index_upstreams};
 use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::metrics::ProxyMetrics;
@@ -31,7 +31,7 @@ pub struct ProxyShared {
     /// The indices of the rules with `hits.hold: false`.
     pub(crate) deferred_cost_rules: Vec<usize>,
     pub(crate) counters: RuleCounters,
-    pub(crate) metering: Arc<Metering>,
+    pub(crate) metering: Arc<MeteredRules>,
     pub(crate) router: Router,
     pub(crate) routes: Vec<RouteState>,
     pub(crate) consumers: ConsumerIndex,
@@ -43,7 +43,7 @@ pub struct ProxyShared {
     pub(crate) header_names: Arc<HeaderNames>,
     pub(crate) access_log: Option<Arc<AccessLog>>,
     /// The query parameters that carry credentials.
-    pub(crate) query_credentials: Box<[CredentialSource]>,
+    pub(crate) query_credential_sources: Box<[CredentialSource]>,
 }
 
 /// The consumer directory and the router: the slowest parts to build, which depend only on the configuration.
@@ -55,8 +55,8 @@ pub(crate) struct LookupTables {
 impl LookupTables {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
-            consumers: ConsumerIndex::with_expiries(&config.consumers, &config.extensions.key_expiries),
-            router: Router::by_listener(&config.routes, &config.listen),
+            consumers: ConsumerIndex::with_key_expiries(&config.consumers, &config.extensions.key_expiries),
+            router: Router::for_listeners(&config.routes, &config.listen),
         }
     }
 
@@ -96,7 +96,7 @@ impl ProxyShared {
         let connections_max = config.proxy.connections_max;
         let metrics = Arc::new(ProxyMetrics::new(config.proxy.workers));
         let process = ProcessState {
-            decider: Decider::new(&config, limiter, on_due, Arc::clone(metrics.decisions())),
+            decider: Decider::new(&config, limiter, on_due, Arc::clone(metrics.decision_counts())),
             metrics,
             node_id: HeaderValue::from_str(config.node_id.as_str()).expect("a node id is visible ASCII"),
             client_limit: ClientConnectionLimit::new(config.proxy.connections_per_client_max),
@@ -107,12 +107,12 @@ impl ProxyShared {
         };
         let tables = LookupTables::new(&config);
         let shared = Self::build(config, tables, process, Arc::new(upstreams), None);
-        shared.track_upstreams();
+        shared.register_upstream_metrics();
         shared
     }
 
     /// Points the metrics at the upstreams and issuer keys of this generation.
-    pub(crate) fn track_upstreams(&self) {
+    pub(crate) fn register_upstream_metrics(&self) {
         let keys = self.consumers.published();
         self.metrics().track_upstreams(&self.upstreams, keys);
     }
@@ -136,7 +136,7 @@ impl ProxyShared {
             let counted = |upstream: Option<&str>| {
                 let plan = ChargePlan::new(&book, (route, upstream), &process.hasher);
                 let name = (route.name.clone(), upstream.unwrap_or_default().to_owned());
-                (plan, process.metrics.route(&name))
+                (plan, process.metrics.route_response_counts(&name))
             };
             let mut state = RouteState::new(route, &named, authentication, counted);
             state.llm = (config.extensions.llm(route)).map(|llm| Box::new(LlmRoute::new(llm, &named)));
@@ -149,10 +149,10 @@ impl ProxyShared {
         Self {
             deferred_cost_rules: unheld.map(|(place, _)| place).collect(),
             counters: process.decider.rule_counters(),
-            metering: Arc::new(Metering::new(&rules, &config.limits.rules, decider, costs)),
+            metering: Arc::new(MeteredRules::new(&rules, &config.limits.rules, decider, costs)),
             routes: config.routes.iter().map(state).collect(),
             router,
-            query_credentials: query_credentials(&config.routes),
+            query_credential_sources: query_credential_sources(&config.routes),
             uses_client_address: crate::telemetry::untrusted_proxies::uses_client_address(&config),
             has_auth: config.routes.iter().any(|route| route.auth.is_some()),
             consumers,
@@ -168,7 +168,7 @@ impl ProxyShared {
     /// Sets the source of addresses for `service:` targets. Without one, such targets have no endpoints.
     #[must_use]
     pub fn with_services(self, addresses: watch::Receiver<ServiceAddresses>) -> Self {
-        self.upstreams.set_services(addresses);
+        self.upstreams.set_service_addresses(addresses);
         self
     }
 
@@ -177,7 +177,7 @@ impl ProxyShared {
     pub fn with_access_log(mut self, log: Option<AccessLog>) -> Self {
         self.access_log = log.map(Arc::new);
         if let Some(log) = &self.access_log {
-            self.metrics().track_log(log);
+            self.metrics().track_access_log(log);
         }
         self
     }

@@ -3,7 +3,7 @@
 //! - `metrics`: counters and gauges.
 //! - `access_log`: one line for each request.
 //! - `trace`: OpenTelemetry spans; `trace_disabled.rs` replaces it without the `otlp` feature.
-//! - `untrusted_proxies`: detects a missing `proxy.trusted_proxies` entry.
+//! - `untrusted_proxy_detector`: detects a missing `proxy.trusted_proxies` entry.
 
 pub(crate) mod access_log;
 pub(crate) mod metrics;

@@ -27,7 +27,7 @@ impl RequestTracer {
         }
     }
 
-    pub(crate) fn begin(
+    pub(crate) fn start_span(
         &self,
         _: (&Method, &HeaderMap),
         _: bool,
@@ -36,13 +36,13 @@ impl RequestTracer {
         match *self {}
     }
 
-    pub(crate) fn finish(&self) {
+    pub(crate) fn shutdown(&self) {
         match *self {}
     }
 }
 
 impl RequestSpan {
-    pub(crate) fn pass_on(&self, _: &mut HeaderMap) {
+    pub(crate) fn inject_trace_context(&self, _: &mut HeaderMap) {
         match *self {}
     }
 

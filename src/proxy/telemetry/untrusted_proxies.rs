@@ -9,35 +9,35 @@ use weir_config::Config;
 use weir_core::{CountBy, Selector, UnixMillis};
 
 /// The interval after which the evidence is reset, so that old traffic does not dilute it.
-const WINDOW_MILLIS: u64 = 60_000;
+const EVIDENCE_WINDOW_MILLIS: u64 = 60_000;
 /// The minimum number of forwarded requests per window; fewer are probably a manual test.
 const FORWARDED_REQUESTS_MIN: u64 = 5;
 
 /// Traffic totals since startup.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Traffic {
+pub(crate) struct TrafficTotals {
     /// Requests with a forwarding header from untrusted addresses.
-    pub(crate) forwarded_requests: u64,
+    pub(crate) untrusted_forwarded_requests: u64,
     /// Connections that were trusted, or had a request without such a header.
     pub(crate) direct_connections: u64,
 }
 
 #[derive(Default)]
-pub(crate) struct UntrustedProxies(Mutex<Evidence>);
+pub(crate) struct UntrustedProxyDetector(Mutex<ProxyEvidence>);
 
 #[derive(Default)]
-struct Evidence {
+struct ProxyEvidence {
     /// The most recent sender, and whether it is certainly a proxy.
     suspected_proxy: Option<(IpAddr, bool)>,
     /// The first window starts at the first check, and includes the traffic before it.
     window_start: Option<UnixMillis>,
-    totals_at_start: Traffic,
+    totals_at_window_start: TrafficTotals,
 }
 
-impl UntrustedProxies {
+impl UntrustedProxyDetector {
     /// Records the sender of a forwarded request, or `None` if nothing depends on client addresses. A private address is
     /// certainly a proxy if `config` trusts none.
-    pub(crate) fn record(&self, address: Option<IpAddr>, config: &Config) {
+    pub(crate) fn record_forwarding_sender(&self, address: Option<IpAddr>, config: &Config) {
         if let Ok(mut state) = self.0.try_lock() {
             let is_private = |ip: IpAddr| Selector::Private.networks().any(|network| network.contains(&ip));
             let trusts_none = config.proxy.trusted_proxies.is_empty();
@@ -46,20 +46,20 @@ impl UntrustedProxies {
     }
 
     /// Returns the address of a probable proxy, once for each batch of evidence.
-    pub(crate) fn detect(&self, totals: Traffic, now: UnixMillis) -> Option<IpAddr> {
+    pub(crate) fn detect(&self, totals: TrafficTotals, now: UnixMillis) -> Option<IpAddr> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let forwarded = totals
-            .forwarded_requests
-            .saturating_sub(state.totals_at_start.forwarded_requests);
+            .untrusted_forwarded_requests
+            .saturating_sub(state.totals_at_window_start.untrusted_forwarded_requests);
         let direct = totals
             .direct_connections
-            .saturating_sub(state.totals_at_start.direct_connections);
+            .saturating_sub(state.totals_at_window_start.direct_connections);
         let found = state.suspected_proxy.filter(|(_, is_certain)| {
             forwarded >= FORWARDED_REQUESTS_MIN && (*is_certain || forwarded >= direct)
         });
         let start = *state.window_start.get_or_insert(now);
-        if found.is_some() || now.0.abs_diff(start.0) >= WINDOW_MILLIS {
-            (state.window_start, state.totals_at_start) = (Some(now), totals);
+        if found.is_some() || now.0.abs_diff(start.0) >= EVIDENCE_WINDOW_MILLIS {
+            (state.window_start, state.totals_at_window_start) = (Some(now), totals);
         }
         found.map(|(address, _)| address)
     }
@@ -86,16 +86,16 @@ mod tests {
 
     fn detects_proxy(address: &str, more: &str, forwarded: u64, direct: u64) -> bool {
         let yaml = format!("node_id: a\nupstreams: [{{name: a, targets: 'http://a'}}]\n{more}");
-        let proxies = UntrustedProxies::default();
-        proxies.record(address.parse().ok(), &Config::from_yaml("test", &yaml).unwrap());
-        let totals = Traffic {
-            forwarded_requests: forwarded,
+        let proxies = UntrustedProxyDetector::default();
+        proxies.record_forwarding_sender(address.parse().ok(), &Config::from_yaml("test", &yaml).unwrap());
+        let totals = TrafficTotals {
+            untrusted_forwarded_requests: forwarded,
             direct_connections: direct,
         };
         // The first check can come after some of the requests.
         let (early, now) = (
-            Traffic {
-                forwarded_requests: 2,
+            TrafficTotals {
+                untrusted_forwarded_requests: 2,
                 direct_connections: 0,
             },
             UnixMillis(1_800_000_000_000),

@@ -3,7 +3,7 @@
 use std::sync::mpsc::{Receiver, channel};
 
 use weir_config::AccessLogFormat;
-use weir_telemetry::output::{Options, Output};
+use weir_telemetry::output::{OutputOptions, QueuedOutput};
 
 use super::*;
 use crate::telemetry::access_log::{AccessLog, OUTPUT_OPTIONS};
@@ -24,19 +24,22 @@ impl std::io::Write for LineSink {
     }
 }
 
-pub(super) fn with_access_log(upstream: SocketAddr, more: &str) -> (Gateway, Receiver<Vec<u8>>) {
+pub(super) fn start_with_access_log(upstream: SocketAddr, more: &str) -> (Gateway, Receiver<Vec<u8>>) {
     let upstream = format!("upstreams:\n  - name: up\n    targets: [http://{upstream}]\n");
-    run_logged(&with_defaults(&format!("{upstream}{more}")))
+    start_logged_from_yaml(&add_default_settings(&format!("{upstream}{more}")))
 }
 
 /// Runs a complete configuration, and returns a receiver of the logged lines.
-pub(super) fn run_logged(yaml: &str) -> (Gateway, Receiver<Vec<u8>>) {
+pub(super) fn start_logged_from_yaml(yaml: &str) -> (Gateway, Receiver<Vec<u8>>) {
     let (lines, written) = channel();
-    let shared = build_shared(yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let shared = build_proxy_shared(yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let config = &shared.config().access_log;
-    let output = Arc::new(Output::start(OUTPUT_OPTIONS, LineSink(lines)).unwrap());
+    let output = Arc::new(QueuedOutput::start(OUTPUT_OPTIONS, LineSink(lines)).unwrap());
     let log = AccessLog::new(output, AccessLogFormat::Json, config);
-    (Gateway::serve(shared.with_access_log(Some(log))), written)
+    (
+        Gateway::start_from_shared(shared.with_access_log(Some(log))),
+        written,
+    )
 }
 
 pub(super) fn next_log_line(lines: &Receiver<Vec<u8>>) -> serde_json::Value {
@@ -46,12 +49,15 @@ pub(super) fn next_log_line(lines: &Receiver<Vec<u8>>) -> serde_json::Value {
 
 #[tokio::test]
 async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let more = "routes: [{name: api, path_prefix: /a, upstream: up, auth: {from: 'query:apikey'}}]\n";
-    let (gateway, lines) = with_access_log(upstream.address, more);
+    let (gateway, lines) = start_with_access_log(upstream.address, more);
     for (path, status) in [("/a", 401), ("/b", 404), ("/a%2Fb", 400)] {
         let request = format!("GET {path}?x=1&apikey=secret HTTP/1.1\r\nHost: a\r\n\r\n");
-        assert_eq!(with_timeout(gateway.send(&request)).await.status(), status);
+        assert_eq!(
+            with_timeout(gateway.send_request(&request)).await.status(),
+            status
+        );
         assert_eq!(next_log_line(&lines)["path"], format!("{path}?x=1"));
     }
     with_timeout(async {
@@ -59,8 +65,8 @@ async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read()
         client
             .send("HEAD /x?apikey=secret HTTP/1.1\r\nHost: h.test\r\nBad Name: x\r\n\r\n")
             .await;
-        assert_eq!(client.head().await.unwrap().status(), 400);
-        assert!(client.is_at_end().await, "a HEAD has no body");
+        assert_eq!(client.read_head().await.unwrap().status(), 400);
+        assert!(client.is_at_eof().await, "a HEAD has no body");
     })
     .await;
     let line = next_log_line(&lines);
@@ -72,8 +78,8 @@ async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read()
 
 #[tokio::test]
 async fn every_request_has_one_line_that_says_what_became_of_it() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
             let answer = match request.head.contains("/broken") {
                 true => "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf",
                 false => "HTTP/1.1 201 Created\r\nContent-Length: 5\r\n\r\nhello",
@@ -87,13 +93,13 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
     .await;
     let rules =
         "routes: [{name: api, path_prefix: /a, upstream: up}]\nrules: [{name: few, windows: [2/year]}]\n";
-    let (gateway, lines) = with_access_log(upstream.address, rules);
+    let (gateway, lines) = start_with_access_log(upstream.address, rules);
     with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("GET /a?b=%22c HTTP/1.1\r\nHost: h.test\r\nX-Forwarded-For: 192.0.2.9\r\nUser-Agent: t\"1\r\n\r\n")
             .await;
-        assert_eq!(client.receive().await.status(), 201);
+        assert_eq!(client.read_message().await.status(), 201);
     })
     .await;
     let line = next_log_line(&lines);
@@ -120,8 +126,8 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
         client
             .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
             .await;
-        let head = client.head().await.map(|head| head.status());
-        while head == Some(200) && client.fill().await {}
+        let head = client.read_head().await.map(|head| head.status());
+        while head == Some(200) && client.fill_read_buffer().await {}
         head
     };
     let table = [
@@ -156,7 +162,7 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
 
 #[tokio::test]
 async fn what_clients_choose_is_written_as_far_as_the_configuration_says() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let request =
         "GET /0123456789 HTTP/1.1\r\nHost: a.test\r\nUser-Agent: 0123456\r\nReferer: 01234567\r\n\r\n";
     for (text_bytes, expected) in [
@@ -171,11 +177,11 @@ async fn what_clients_choose_is_written_as_far_as_the_configuration_says() {
         ),
         ("0", [None; 4]),
     ] {
-        let (gateway, lines) = with_access_log(
+        let (gateway, lines) = start_with_access_log(
             upstream.address,
             &format!("access_log: {{text_bytes: {text_bytes}}}\n"),
         );
-        assert_eq!(with_timeout(gateway.send(request)).await.status(), 200);
+        assert_eq!(with_timeout(gateway.send_request(request)).await.status(), 200);
         let line = next_log_line(&lines);
         let texts = ["host", "path", "user_agent", "referer"].map(|field| line[field].as_str());
         assert_eq!(texts, expected, "{line}");
@@ -200,27 +206,27 @@ impl std::io::Write for BlockedWriter {
 
 #[tokio::test]
 async fn requests_do_not_wait_for_a_log_that_cannot_be_written() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let (go, waits) = channel();
     let upstreams = format!(
         "upstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
     );
-    let shared = build_shared(
-        &with_defaults(&upstreams),
+    let shared = build_proxy_shared(
+        &add_default_settings(&upstreams),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
     let config = &shared.config().access_log;
-    let options = Options {
-        lines_max: 10,
+    let options = OutputOptions {
+        queued_lines_max: 10,
         ..OUTPUT_OPTIONS
     };
-    let output = Arc::new(Output::start(options, BlockedWriter(waits)).unwrap());
+    let output = Arc::new(QueuedOutput::start(options, BlockedWriter(waits)).unwrap());
     let log = AccessLog::new(output, AccessLogFormat::Text, config);
-    let gateway = Gateway::serve(shared.with_access_log(Some(log)));
+    let gateway = Gateway::start_from_shared(shared.with_access_log(Some(log)));
     with_timeout(async {
         for _ in 0..100 {
-            let response = gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+            let response = gateway.send_request("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
             assert_eq!(response.status(), 200);
         }
     })
@@ -234,23 +240,23 @@ async fn requests_do_not_wait_for_a_log_that_cannot_be_written() {
 #[tokio::test]
 async fn the_example_writes_every_second_request_to_its_file() {
     const EXAMPLE: &str = include_str!("../../../docs/examples/access-log.yaml");
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("access.json");
     let yaml = EXAMPLE
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9000", &upstream.address.to_string())
         .replace("/var/log/weir/access.json", path.to_str().unwrap());
-    let shared = build_shared(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let shared = build_proxy_shared(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let log = AccessLog::open(&shared.config().access_log).unwrap();
-    let gateway = Gateway::serve(shared.with_access_log(log));
+    let gateway = Gateway::start_from_shared(shared.with_access_log(log));
     with_timeout(async {
         let mut client = gateway.connect().await;
         for number in 0..100 {
             client
                 .send(&format!("GET /{number} HTTP/1.1\r\nHost: shop.test\r\n\r\n"))
                 .await;
-            assert_eq!(client.receive().await.status(), 200);
+            assert_eq!(client.read_message().await.status(), 200);
         }
     })
     .await;

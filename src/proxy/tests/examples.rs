@@ -11,19 +11,19 @@ const CLIENTS: &str = include_str!("../../../docs/examples/clients.yaml");
 const LOAD_BALANCER: &str = include_str!("../../../docs/examples/load-balancer.yaml");
 
 /// Runs `example` on free ports, with the certificates of `authority`, in front of `upstream`.
-fn run(example: &str, authority: &TestCa, upstream: &Upstream) -> Gateway {
+fn start_example_gateway(example: &str, authority: &TestCa, upstream: &MockUpstream) -> Gateway {
     let mut yaml = example
         .replace("/etc/weir/tls", &authority.folder.path().display().to_string())
         .replace("127.0.0.1:9000", &upstream.address.to_string());
     for port in ["8000", "8002", "8080", "8443", "9443"] {
         yaml = yaml.replace(&format!("127.0.0.1:{port}"), "127.0.0.1:0");
     }
-    Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+    Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
 #[tokio::test]
 async fn the_first_examples_limit_and_route_as_they_say() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let address = upstream.address.to_string();
     let run = |example: &str| {
         let mut yaml = example.replace("[::1]:8000", "127.0.0.1:0");
@@ -36,7 +36,7 @@ async fn the_first_examples_limit_and_route_as_they_say() {
                 yaml = format!("{line}\n{yaml}");
             }
         }
-        Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+        Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
     };
     let get = |host: &str, path: &str| format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
     with_timeout(async {
@@ -44,7 +44,7 @@ async fn the_first_examples_limit_and_route_as_they_say() {
         for (example, passing) in [(MINIMAL, 5), (QUOTAS, 50)] {
             let gateway = run(&example.replace("/day", "/year").replace("/minute", "/month"));
             for number in 1..=passing + 1 {
-                let status = gateway.send(&get("a", "/")).await.status();
+                let status = gateway.send_request(&get("a", "/")).await.status();
                 assert_eq!(
                     status,
                     if number <= passing { 200 } else { 429 },
@@ -53,20 +53,24 @@ async fn the_first_examples_limit_and_route_as_they_say() {
             }
         }
         let gateway = run(ROUTES);
-        let searched = gateway.send(&get("api.example.com", "/search?q=1")).await;
+        let searched = gateway.send_request(&get("api.example.com", "/search?q=1")).await;
         assert_eq!(
-            searched.field("x-ratelimit-remaining-hour").as_deref(),
+            searched.header("x-ratelimit-remaining-hour").as_deref(),
             Some("495")
         );
-        let other = gateway.send(&get("api.example.com", "/orders")).await;
+        let other = gateway.send_request(&get("api.example.com", "/orders")).await;
         assert_eq!(
-            (other.status(), other.field("x-ratelimit-limit-hour")),
+            (other.status(), other.header("x-ratelimit-limit-hour")),
             (200, None)
         );
-        let legacy = gateway.send(&get("b", "/legacy/x")).await;
-        assert!(legacy.text().starts_with("GET /old/x "), "{}", legacy.text());
-        assert_eq!(legacy.field("x-ratelimit-remaining-10").as_deref(), Some("199"));
-        assert_eq!(gateway.send(&get("b", "/x")).await.status(), 404);
+        let legacy = gateway.send_request(&get("b", "/legacy/x")).await;
+        assert!(
+            legacy.body_text().starts_with("GET /old/x "),
+            "{}",
+            legacy.body_text()
+        );
+        assert_eq!(legacy.header("x-ratelimit-remaining-10").as_deref(), Some("199"));
+        assert_eq!(gateway.send_request(&get("b", "/x")).await.status(), 404);
     })
     .await;
 }
@@ -74,48 +78,58 @@ async fn the_first_examples_limit_and_route_as_they_say() {
 #[tokio::test]
 async fn the_tls_example_serves_each_site_its_certificate_and_clients_with_theirs() {
     let authority = TestCa::new();
-    authority.install("example.com", &["example.com", "www.example.com"]);
-    authority.install("wildcard", &["*.shops.example.com"]);
-    authority.install("internal", &["internal.example.com"]);
-    std::fs::copy(authority.path("ca.pem"), authority.path("client-ca.pem")).unwrap();
-    let upstream = Upstream::echo().await;
-    let gateway = run(TLS, &authority, &upstream);
+    authority.issue_to_files("example.com", &["example.com", "www.example.com"]);
+    authority.issue_to_files("wildcard", &["*.shops.example.com"]);
+    authority.issue_to_files("internal", &["internal.example.com"]);
+    std::fs::copy(
+        authority.file_path("ca.pem"),
+        authority.file_path("client-ca.pem"),
+    )
+    .unwrap();
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_example_gateway(TLS, &authority, &upstream);
     let [plain, sites, internal] = *gateway.proxy.addresses() else {
         panic!("{:?}", gateway.proxy.addresses())
     };
     with_timeout(async {
         let get = |host: &str| format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n");
-        let mut client = Peer::new(TcpStream::connect(plain).await.unwrap());
+        let mut client = RawConnection::new(TcpStream::connect(plain).await.unwrap());
         client.send(&get("example.com")).await;
         assert!(
             client
-                .receive()
+                .read_message()
                 .await
-                .text()
+                .body_text()
                 .contains("x-forwarded-proto: http\r\n")
         );
         // The names are checked by the client.
         for host in ["example.com", "www.example.com", "one.shops.example.com"] {
-            let connector = authority.client().connector();
+            let connector = authority.trusting_client().connector();
             let mut client = connect_tls_at(&connector, sites, host).await.unwrap();
             client.send(&get(host)).await;
             assert!(
                 client
-                    .receive()
+                    .read_message()
                     .await
-                    .text()
+                    .body_text()
                     .contains("x-forwarded-proto: https\r\n")
             );
         }
         let connector = authority
-            .client()
+            .trusting_client()
             .with_identity(authority.issue(&["worker"]))
             .connector();
         let mut client = connect_tls_at(&connector, internal, "internal.example.com")
             .await
             .unwrap();
         client.send(&get("internal.example.com")).await;
-        assert!(client.receive().await.text().contains(";DNS=worker\r\n"));
+        assert!(
+            client
+                .read_message()
+                .await
+                .body_text()
+                .contains(";DNS=worker\r\n")
+        );
     })
     .await;
 }
@@ -123,15 +137,15 @@ async fn the_tls_example_serves_each_site_its_certificate_and_clients_with_their
 #[tokio::test]
 async fn the_example_of_clients_limits_them_by_what_proxies_say() {
     let authority = TestCa::new();
-    let upstream = Upstream::echo().await;
-    let gateway = run(&CLIENTS.replace("/minute", "/year"), &authority, &upstream);
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_example_gateway(&CLIENTS.replace("/minute", "/year"), &authority, &upstream);
     let [cdn, balancer] = *gateway.proxy.addresses() else {
         panic!("{:?}", gateway.proxy.addresses())
     };
     let ask = async |address: SocketAddr, request: String| {
-        let mut client = Peer::new(TcpStream::connect(address).await.unwrap());
+        let mut client = RawConnection::new(TcpStream::connect(address).await.unwrap());
         client.send(&request).await;
-        client.receive().await
+        client.read_message().await
     };
     let by_cdn = |client: &str| {
         format!(
@@ -143,7 +157,7 @@ async fn the_example_of_clients_limits_them_by_what_proxies_say() {
     with_timeout(async {
         let first = ask(cdn, by_cdn("2001:db8:0:100::1")).await;
         assert_eq!(first.status(), 200);
-        let seen = first.text();
+        let seen = first.body_text();
         assert!(
             seen.contains("x-forwarded-for: 6.6.6.6, 2001:db8:0:100::1, 127.0.0.1\r\n"),
             "{seen}"
@@ -167,15 +181,15 @@ async fn the_example_of_clients_limits_them_by_what_proxies_say() {
 #[tokio::test]
 async fn behind_a_load_balancer_with_tls_each_client_that_it_names_has_a_limit() {
     let authority = TestCa::new();
-    authority.install("app", &["app.internal"]);
-    let upstream = Upstream::echo().await;
+    authority.issue_to_files("app", &["app.internal"]);
+    let upstream = MockUpstream::spawn_echo().await;
     // Loopback stands for the balancer's network.
     let example = LOAD_BALANCER
         .replace("10.0.0.0/16", "127.0.0.1")
         .replace("0.0.0.0:8443", "127.0.0.1:8443");
-    let gateway = run(&example, &authority, &upstream);
+    let gateway = start_example_gateway(&example, &authority, &upstream);
     with_timeout(async {
-        let connector = authority.client().connector();
+        let connector = authority.trusting_client().connector();
         for (client, remaining) in [("192.0.2.1", "99"), ("192.0.2.1", "98"), ("192.0.2.2", "99")] {
             let mut balancer = connect_tls_at(&connector, gateway.proxy.addresses()[0], "app.internal")
                 .await
@@ -185,8 +199,8 @@ async fn behind_a_load_balancer_with_tls_each_client_that_it_names_has_a_limit()
                     "GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: {client}\r\n\r\n"
                 ))
                 .await;
-            let response = balancer.receive().await;
-            let seen = response.field("x-ratelimit-remaining-minute");
+            let response = balancer.read_message().await;
+            let seen = response.header("x-ratelimit-remaining-minute");
             assert_eq!(seen.as_deref(), Some(remaining), "{client}");
         }
     })

@@ -65,24 +65,24 @@ impl Gateway {
     /// Starts a gateway with one worker in front of `upstream`, with `more` lines of configuration.
     fn start(upstream: SocketAddr, more: &str) -> Self {
         let upstreams = format!("upstreams:\n  - name: up\n    targets: [http://{upstream}]\n    ");
-        Self::start_with(
+        Self::start_with_defaults(
             &format!("{upstreams}response_timeout: 5s\n{more}"),
             Arc::new(|| Box::pin(std::future::ready(()))),
         )
     }
 
-    fn start_with(yaml: &str, on_due: GossipWaker) -> Self {
-        Self::run(&with_defaults(yaml), on_due)
+    fn start_with_defaults(yaml: &str, on_due: GossipWaker) -> Self {
+        Self::start_from_yaml(&add_default_settings(yaml), on_due)
     }
 
     /// Starts a gateway from a complete configuration.
-    fn run(yaml: &str, on_due: GossipWaker) -> Self {
-        Self::serve(build_shared(yaml, on_due))
+    fn start_from_yaml(yaml: &str, on_due: GossipWaker) -> Self {
+        Self::start_from_shared(build_proxy_shared(yaml, on_due))
     }
 
-    fn serve(shared: ProxyShared) -> Self {
+    fn start_from_shared(shared: ProxyShared) -> Self {
         let shared = Arc::new(shared);
-        let proxy = Proxy::start(&shared, &ready_signal()).unwrap();
+        let proxy = Proxy::start(&shared, &already_ready_signal()).unwrap();
         Self { proxy, shared }
     }
 
@@ -94,8 +94,8 @@ impl Gateway {
         self.shared.metrics().snapshot()
     }
 
-    async fn connect(&self) -> Peer {
-        Peer::new(TcpStream::connect(self.address()).await.unwrap())
+    async fn connect(&self) -> RawConnection {
+        RawConnection::new(TcpStream::connect(self.address()).await.unwrap())
     }
 
     /// Opens an HTTP/2 connection.
@@ -113,20 +113,20 @@ impl Gateway {
     }
 
     /// Sends `request` on a new connection and reads one response.
-    async fn send(&self, request: &str) -> Message {
+    async fn send_request(&self, request: &str) -> HttpMessage {
         let mut client = self.connect().await;
         client.send(request).await;
-        client.receive().await
+        client.read_message().await
     }
 }
 
 /// Returns a readiness signal that is already set, so that clients are served immediately.
-fn ready_signal() -> watch::Receiver<bool> {
+fn already_ready_signal() -> watch::Receiver<bool> {
     watch::channel(true).1
 }
 
 /// Adds the settings that all tests share to `yaml`.
-fn with_defaults(yaml: &str) -> String {
+fn add_default_settings(yaml: &str) -> String {
     let head = "node_id: n1\nlisten: [127.0.0.1:0]\nproxy:\n  workers: 1\n";
     match yaml.strip_prefix("proxy:\n") {
         Some(rest) => format!("{head}{rest}"),
@@ -135,12 +135,12 @@ fn with_defaults(yaml: &str) -> String {
 }
 
 /// Builds the proxy state for a complete configuration, without starting it.
-fn build_shared(yaml: &str, on_due: GossipWaker) -> ProxyShared {
+fn build_proxy_shared(yaml: &str, on_due: GossipWaker) -> ProxyShared {
     let config = Config::from_yaml("test", yaml).unwrap_or_else(|errors| panic!("{errors}"));
-    build_shared_from(config, on_due)
+    proxy_shared_from_config(config, on_due)
 }
 
-fn build_shared_from(config: Config, on_due: GossipWaker) -> ProxyShared {
+fn proxy_shared_from_config(config: Config, on_due: GossipWaker) -> ProxyShared {
     let limiter = Limiter::new(
         config.limiter_rules(),
         config.sync.mode,
@@ -152,27 +152,27 @@ fn build_shared_from(config: Config, on_due: GossipWaker) -> ProxyShared {
 }
 
 /// An address that refuses connections: its port was free a moment ago.
-async fn closed_address() -> SocketAddr {
+async fn closed_port_address() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     listener.local_addr().unwrap()
 }
 
 /// One end of a raw HTTP/1.1 connection, over TCP or TLS.
-struct Peer<S = TcpStream> {
+struct RawConnection<S = TcpStream> {
     stream: S,
-    unread: Vec<u8>,
+    read_buffer: Vec<u8>,
 }
 
 /// An HTTP/1 message as received, with chunked framing removed.
 #[derive(Debug)]
-struct Message {
+struct HttpMessage {
     head: String,
     body: Vec<u8>,
 }
 
-impl Message {
+impl HttpMessage {
     /// Returns the values of a header, joined by `|`.
-    fn field(&self, name: &str) -> Option<String> {
+    fn header(&self, name: &str) -> Option<String> {
         let lines = self.head.lines().skip(1).filter_map(|line| line.split_once(':'));
         let values: Vec<&str> = lines
             .filter(|(field, _)| field.eq_ignore_ascii_case(name))
@@ -189,20 +189,20 @@ impl Message {
             .unwrap()
     }
 
-    fn text(&self) -> &str {
+    fn body_text(&self) -> &str {
         std::str::from_utf8(&self.body).unwrap()
     }
 
-    fn json(&self) -> serde_json::Value {
+    fn body_json(&self) -> serde_json::Value {
         serde_json::from_slice(&self.body).unwrap()
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> RawConnection<S> {
     fn new(stream: S) -> Self {
         Self {
             stream,
-            unread: Vec::new(),
+            read_buffer: Vec::new(),
         }
     }
 
@@ -211,10 +211,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
     }
 
     /// Reads more bytes. Returns false at the end of the stream or after a reset.
-    async fn fill(&mut self) -> bool {
+    async fn fill_read_buffer(&mut self) -> bool {
         let mut buffer = [0; 16 * 1024];
         let read = self.stream.read(&mut buffer).await.unwrap_or(0);
-        self.unread.extend_from_slice(&buffer[..read]);
+        self.read_buffer.extend_from_slice(&buffer[..read]);
         read > 0
     }
 
@@ -222,53 +222,53 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
     async fn read_until(&mut self, end: &str) -> Option<String> {
         loop {
             let found = self
-                .unread
+                .read_buffer
                 .windows(end.len())
                 .position(|window| window == end.as_bytes());
             if let Some(at) = found {
-                let taken = self.unread.drain(..at + end.len()).collect();
+                let taken = self.read_buffer.drain(..at + end.len()).collect();
                 return Some(String::from_utf8(taken).unwrap());
             }
-            if !self.fill().await {
+            if !self.fill_read_buffer().await {
                 return None;
             }
         }
     }
 
     async fn read_exact(&mut self, length: usize) -> Vec<u8> {
-        while self.unread.len() < length {
+        while self.read_buffer.len() < length {
             assert!(
-                self.fill().await,
+                self.fill_read_buffer().await,
                 "ended after {} of {length} bytes",
-                self.unread.len()
+                self.read_buffer.len()
             );
         }
-        self.unread.drain(..length).collect()
+        self.read_buffer.drain(..length).collect()
     }
 
-    async fn head(&mut self) -> Option<Message> {
+    async fn read_head(&mut self) -> Option<HttpMessage> {
         let head = self.read_until("\r\n\r\n").await?;
-        Some(Message {
+        Some(HttpMessage {
             head,
             body: Vec::new(),
         })
     }
 
     /// Reads one message with its body.
-    async fn receive(&mut self) -> Message {
-        let mut message = self.head().await.expect("a message");
-        if message.field("transfer-encoding").is_some() {
-            while let Some(chunk) = self.chunk().await {
+    async fn read_message(&mut self) -> HttpMessage {
+        let mut message = self.read_head().await.expect("a message");
+        if message.header("transfer-encoding").is_some() {
+            while let Some(chunk) = self.read_chunk().await {
                 message.body.extend(chunk);
             }
-        } else if let Some(length) = message.field("content-length") {
+        } else if let Some(length) = message.header("content-length") {
             message.body = self.read_exact(length.parse().unwrap()).await;
         }
         message
     }
 
     /// Reads one chunk; `None` after the last, with its trailers left unread.
-    async fn chunk(&mut self) -> Option<Vec<u8>> {
+    async fn read_chunk(&mut self) -> Option<Vec<u8>> {
         let size = self.read_until("\r\n").await.expect("a chunk size");
         let size = usize::from_str_radix(size.trim(), 16).unwrap();
         if size == 0 {
@@ -280,22 +280,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
     }
 
     /// Whether the stream has ended without unread data.
-    async fn is_at_end(&mut self) -> bool {
-        self.unread.is_empty() && !self.fill().await
+    async fn is_at_eof(&mut self) -> bool {
+        self.read_buffer.is_empty() && !self.fill_read_buffer().await
     }
 }
 
 /// A mock upstream that runs a script on each connection.
-struct Upstream {
+struct MockUpstream {
     address: SocketAddr,
-    connections: Arc<AtomicUsize>,
+    connection_count: Arc<AtomicUsize>,
 }
 
-impl Upstream {
+impl MockUpstream {
     /// Starts an upstream that calls `script` with each connection and its zero-based index.
     async fn spawn<S, F>(script: S) -> Self
     where
-        S: Fn(Peer, usize) -> F + Send + 'static,
+        S: Fn(RawConnection, usize) -> F + Send + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
         Self::spawn_at("127.0.0.1:0", script).await
@@ -304,7 +304,7 @@ impl Upstream {
     /// Starts a scripted upstream at `address`.
     async fn spawn_at<S, F>(address: &str, script: S) -> Self
     where
-        S: Fn(Peer, usize) -> F + Send + 'static,
+        S: Fn(RawConnection, usize) -> F + Send + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
         let listener = TcpListener::bind(address).await.unwrap();
@@ -313,18 +313,21 @@ impl Upstream {
         let counter = Arc::clone(&connections);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(script(Peer::new(stream), counter.fetch_add(1, SeqCst)));
+                tokio::spawn(script(RawConnection::new(stream), counter.fetch_add(1, SeqCst)));
             }
         });
-        Self { address, connections }
+        Self {
+            address,
+            connection_count: connections,
+        }
     }
 
     /// Starts an upstream that responds with the head and body of each request, as text.
-    async fn echo() -> Self {
+    async fn spawn_echo() -> Self {
         Self::spawn(|mut peer, _| async move {
-            while let Some(mut request) = peer.head().await {
+            while let Some(mut request) = peer.read_head().await {
                 let body = request
-                    .field("content-length")
+                    .header("content-length")
                     .map_or(0, |length| length.parse().unwrap());
                 request.body = peer.read_exact(body).await;
                 let text = format!("{}{}", request.head, String::from_utf8_lossy(&request.body));
@@ -339,7 +342,7 @@ impl Upstream {
         .await
     }
 
-    fn connections(&self) -> usize {
-        self.connections.load(SeqCst)
+    fn connection_count(&self) -> usize {
+        self.connection_count.load(SeqCst)
     }
 }

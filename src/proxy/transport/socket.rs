@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 /// Vectored writes of up to this size are copied into one buffer, which costs less than the kernel's handling of several
 /// (`send(2)` saves 0.3 µs per message over `writev(2)`).
-const COALESCE_BYTES_MAX: usize = 2048;
+const COALESCED_WRITE_BYTES_MAX: usize = 2048;
 
 /// The TCP connection below HTTP and TLS.
 pub(crate) struct Socket(pub(crate) TcpStream);
@@ -69,10 +69,10 @@ impl AsyncWrite for Socket {
         if let [only] = parts {
             return stream.poll_write(cx, only);
         }
-        if parts.iter().map(|part| part.len()).sum::<usize>() > COALESCE_BYTES_MAX {
+        if parts.iter().map(|part| part.len()).sum::<usize>() > COALESCED_WRITE_BYTES_MAX {
             return stream.poll_write_vectored(cx, parts);
         }
-        let mut message = SmallVec::<[u8; COALESCE_BYTES_MAX]>::new();
+        let mut message = SmallVec::<[u8; COALESCED_WRITE_BYTES_MAX]>::new();
         parts.iter().for_each(|part| message.extend_from_slice(part));
         stream.poll_write(cx, &message)
     }

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::socket::Socket;
 
 /// The byte stream below HTTP: plaintext, or the TLS stream `T`.
-pub(crate) enum Stream<T, P = Socket> {
+pub(crate) enum MaybeTlsStream<T, P = Socket> {
     Plain(P),
     Tls(Box<T>),
 }
@@ -18,19 +18,19 @@ pub(crate) enum Stream<T, P = Socket> {
 macro_rules! delegate {
     ($either:expr, $stream:ident => $call:expr) => {
         match $either {
-            Stream::Plain($stream) => $call,
-            Stream::Tls($stream) => $call,
+            MaybeTlsStream::Plain($stream) => $call,
+            MaybeTlsStream::Tls($stream) => $call,
         }
     };
 }
 
-impl<T: AsyncRead + Unpin, P: AsyncRead + Unpin> AsyncRead for Stream<T, P> {
+impl<T: AsyncRead + Unpin, P: AsyncRead + Unpin> AsyncRead for MaybeTlsStream<T, P> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         delegate!(self.get_mut(), stream => Pin::new(stream).poll_read(cx, buf))
     }
 }
 
-impl<T: AsyncWrite + Unpin, P: AsyncWrite + Unpin> AsyncWrite for Stream<T, P> {
+impl<T: AsyncWrite + Unpin, P: AsyncWrite + Unpin> AsyncWrite for MaybeTlsStream<T, P> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         delegate!(self.get_mut(), stream => Pin::new(stream).poll_write(cx, buf))
     }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use thiserror::Error;
-use weir_io::sockets::{is_local_exhaustion, is_routable};
+use weir_io::sockets::{is_resource_exhaustion, is_routable};
 
 use crate::protocol::body::BodyError;
 use crate::protocol::http1::Violation;
@@ -14,23 +14,23 @@ use crate::telemetry::metrics::UpstreamFailure;
 #[derive(Debug, Error)]
 pub(crate) enum UpstreamError {
     #[error("DNS resolution failed: {0}")]
-    Unresolved(#[source] io::Error),
+    NameUnresolved(#[source] io::Error),
     #[error("connection failed: {0}")]
     Connect(#[source] io::Error),
     #[error("TLS handshake failed: {0}")]
     TlsHandshake(#[source] io::Error),
     #[error("insufficient local resources to open a connection: {0}")]
-    ResourcesExhausted(#[source] io::Error),
+    LocalResourcesExhausted(#[source] io::Error),
     #[error("connect timeout")]
     ConnectTimeout,
     #[error("no connection available: the pending request queue is full or the wait timed out")]
-    Overloaded,
+    NoConnectionCapacity,
     #[error("response timeout")]
     ResponseTimeout,
     #[error("total request timeout exceeded")]
     TotalTimeout,
     #[error("connection error or invalid HTTP: {0}")]
-    Broken(#[source] TransportError),
+    ConnectionBroken(#[source] TransportError),
     #[error("invalid response")]
     InvalidResponse,
     #[error("timed out waiting for the request body")]
@@ -58,25 +58,29 @@ pub(crate) enum TransportError {
 
 impl UpstreamError {
     /// Returns whether the upstream ended the exchange, possibly after it had processed the request.
-    pub(crate) fn may_be_processed(&self) -> bool {
+    pub(crate) fn may_have_been_processed(&self) -> bool {
         matches!(
             self,
             Self::InvalidResponse
-                | Self::Broken(TransportError::Closed | TransportError::Io(_) | TransportError::Http2(_))
+                | Self::ConnectionBroken(
+                    TransportError::Closed | TransportError::Io(_) | TransportError::Http2(_)
+                )
         )
     }
 
     /// Returns the failure's label for metrics, or `None` if the client caused it.
-    pub(crate) fn failure(&self) -> Option<UpstreamFailure> {
+    pub(crate) fn failure_label(&self) -> Option<UpstreamFailure> {
         match self {
-            Self::Unresolved(_) => Some(UpstreamFailure::Unresolved),
+            Self::NameUnresolved(_) => Some(UpstreamFailure::Unresolved),
             Self::Connect(_) => Some(UpstreamFailure::Connect),
             Self::TlsHandshake(_) => Some(UpstreamFailure::TlsHandshake),
             Self::ConnectTimeout => Some(UpstreamFailure::ConnectTimeout),
-            Self::Overloaded | Self::ResourcesExhausted(_) => Some(UpstreamFailure::Overloaded),
+            Self::NoConnectionCapacity | Self::LocalResourcesExhausted(_) => {
+                Some(UpstreamFailure::Overloaded)
+            }
             Self::ResponseTimeout => Some(UpstreamFailure::ResponseTimeout),
             Self::TotalTimeout => Some(UpstreamFailure::TotalTimeout),
-            Self::Broken(_) | Self::InvalidResponse => Some(UpstreamFailure::Broken),
+            Self::ConnectionBroken(_) | Self::InvalidResponse => Some(UpstreamFailure::Broken),
             Self::ClientStalled | Self::ClientGone | Self::BodyTooLarge => None,
         }
     }
@@ -84,8 +88,8 @@ impl UpstreamError {
     /// Classifies a failure to connect to `address`.
     pub(super) fn from_connect(error: io::Error, address: SocketAddr) -> Self {
         // EADDRNOTAVAIL means either that no local port is free or that the address family is disabled.
-        if is_local_exhaustion(&error) && is_routable(address) {
-            Self::ResourcesExhausted(error)
+        if is_resource_exhaustion(&error) && is_routable(address) {
+            Self::LocalResourcesExhausted(error)
         } else {
             Self::Connect(io::Error::new(error.kind(), format!("{address}: {error}")))
         }
@@ -96,7 +100,7 @@ impl UpstreamError {
         match self {
             Self::Connect(_) | Self::TlsHandshake(_) | Self::ConnectTimeout => true,
             // Local ports run out per destination.
-            Self::ResourcesExhausted(error) => error.kind() == io::ErrorKind::AddrNotAvailable,
+            Self::LocalResourcesExhausted(error) => error.kind() == io::ErrorKind::AddrNotAvailable,
             _ => false,
         }
     }
@@ -104,7 +108,7 @@ impl UpstreamError {
 
 /// The reason why a request was lost without a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LossReason {
+pub(crate) enum RequestLossReason {
     /// The server sent GOAWAY, and processed neither this request nor any later one (RFC 9113 §6.8).
     GoAway,
     /// The server refused this stream without processing it, but accepts others (RFC 9113 §8.7).
@@ -115,13 +119,15 @@ pub(crate) enum LossReason {
     Unknown,
 }
 
-impl LossReason {
+impl RequestLossReason {
     /// Classifies `error`. Returns `None` if the request failed for a reason other than being lost.
     pub(super) fn from_error(error: &UpstreamError) -> Option<Self> {
         match error {
-            UpstreamError::Broken(TransportError::Closed) => Some(Self::Unknown),
-            UpstreamError::Broken(TransportError::Io(error)) => is_reset(error).then_some(Self::Unknown),
-            UpstreamError::Broken(TransportError::Http2(error)) => Self::from_h2(error),
+            UpstreamError::ConnectionBroken(TransportError::Closed) => Some(Self::Unknown),
+            UpstreamError::ConnectionBroken(TransportError::Io(error)) => {
+                is_reset(error).then_some(Self::Unknown)
+            }
+            UpstreamError::ConnectionBroken(TransportError::Http2(error)) => Self::from_h2(error),
             _ => None,
         }
     }

@@ -42,7 +42,7 @@ impl Timeouts {
     }
 
     /// Applies the `idle_timeout` of a route. Zero disables it.
-    pub(crate) fn set_idle(&mut self, timeout: Duration) {
+    pub(crate) fn set_idle_timeout(&mut self, timeout: Duration) {
         self.idle = if timeout.is_zero() {
             NO_IDLE_TIMEOUT
         } else {

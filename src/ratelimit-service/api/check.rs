@@ -12,10 +12,10 @@ use tonic::body::Body;
 
 use crate::decision::answer::ServiceDecision;
 use crate::decision::request_log::RequestLog;
-use crate::decision::rule_check::CheckClient;
+use crate::decision::rule_check::ClientIdentifiers;
 use crate::decision::state::Evaluator;
 use crate::metrics::{Api, CallOutcome};
-use crate::server::listener::json;
+use crate::server::listener::json_response;
 use crate::validation::{CheckDescriptor, RequestError};
 
 /// The header that carries the key when a check is given as a query string.
@@ -33,14 +33,14 @@ pub struct CheckRequest {
 enum CheckTarget {
     Rule {
         name: String,
-        client: CheckClient,
+        client: ClientIdentifiers,
         queue: Option<bool>,
     },
     /// A check against a limit that the request itself specifies.
     Limit {
         name: String,
         limit: String,
-        client: CheckClient,
+        client: ClientIdentifiers,
     },
     Descriptors {
         domain: String,
@@ -126,7 +126,7 @@ impl CheckRequest {
         match (has_domain, entries.is_empty()) {
             (true, true) => return Err(CheckParseError::NoEntries),
             (true, false) => {
-                let entries = entries.iter().map(|text| parse_entry(text, headers));
+                let entries = entries.iter().map(|text| parse_descriptor_entry(text, headers));
                 let entries = entries.collect::<Result<_, _>>()?;
                 params.descriptors.push(Descriptor { entries, hits: None });
             }
@@ -151,8 +151,8 @@ impl CheckRequest {
         let (hits, queue) = (params.hits, params.queue);
         let has_client = params.key.is_some() || params.ip.is_some() || params.consumer.is_some();
         let key = params.key.map(String::into_bytes);
-        let key = key.or_else(|| key_header(headers).map(<[u8]>::to_vec));
-        let client = CheckClient {
+        let key = key.or_else(|| read_key_header(headers).map(<[u8]>::to_vec));
+        let client = ClientIdentifiers {
             has_multiple_keys: key.is_none() && headers.contains_key(X_WEIR_KEY),
             key,
             ip: params.ip,
@@ -186,7 +186,7 @@ impl CheckRequest {
     pub(crate) async fn evaluate(&self, evaluator: &Evaluator, log: &RequestLog) -> Response<Body> {
         let result = match &self.target {
             CheckTarget::Rule { name, client, queue } => {
-                evaluator.check_rule(name, client, self.hits, *queue).await
+                evaluator.check_named_rule(name, client, self.hits, *queue).await
             }
             CheckTarget::Limit { name, limit, client } => {
                 evaluator.check_limit((name, limit), client, self.hits).await
@@ -239,15 +239,15 @@ impl CheckRequest {
             period: window.map(|window| window.label()),
             reason: result.is_denied.then_some(result.denial_reason),
         };
-        let mut response = json(status, &view);
-        response.headers_mut().extend(result.headers.clone());
+        let mut response = json_response(status, &view);
+        response.headers_mut().extend(result.response_headers.clone());
         response
     }
 }
 
 /// Returns an error response with `message` in a JSON body.
 pub(crate) fn error_response(status: StatusCode, message: &str) -> Response<Body> {
-    json(status, &serde_json::json!({ "message": message }))
+    json_response(status, &serde_json::json!({ "message": message }))
 }
 
 #[derive(Serialize)]
@@ -303,7 +303,7 @@ struct DescriptorEntry {
 }
 
 /// Returns the value of `X-Weir-Key`, if there is exactly one such header.
-fn key_header(headers: &HeaderMap) -> Option<&[u8]> {
+fn read_key_header(headers: &HeaderMap) -> Option<&[u8]> {
     let mut values = headers.get_all(X_WEIR_KEY).iter();
     match (values.next(), values.next()) {
         (Some(value), None) => Some(value.as_bytes()),
@@ -312,8 +312,8 @@ fn key_header(headers: &HeaderMap) -> Option<&[u8]> {
 }
 
 /// Parses an `entry` parameter: `KEY:VALUE`, or `KEY` with the value in `X-Weir-Key`.
-fn parse_entry(text: &str, headers: &HeaderMap) -> Result<DescriptorEntry, CheckParseError> {
-    let from_header = || Some((text, std::str::from_utf8(key_header(headers)?).ok()?));
+fn parse_descriptor_entry(text: &str, headers: &HeaderMap) -> Result<DescriptorEntry, CheckParseError> {
+    let from_header = || Some((text, std::str::from_utf8(read_key_header(headers)?).ok()?));
     let found = text.split_once(':').or_else(from_header);
     let (key, value) = found.ok_or_else(|| CheckParseError::NoValue(text.chars().take(64).collect()))?;
     let (key, value) = (key.to_owned(), value.to_owned());

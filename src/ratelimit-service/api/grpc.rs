@@ -21,10 +21,10 @@ use crate::protocol::protobuf::{self, BytesCodec};
 /// The gRPC path of Envoy's `ShouldRateLimit` method.
 pub(crate) const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 /// The gRPC path of the health check method.
-pub(crate) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
+pub(crate) const HEALTH_CHECK_PATH: &str = "/grpc.health.v1.Health/Check";
 /// The name of the gRPC service that contains [`SHOULD_RATE_LIMIT`].
-const SERVICE: &str = "envoy.service.ratelimit.v3.RateLimitService";
-/// The name under which envoyproxy/ratelimit reports the health of [`SERVICE`].
+const SERVICE_NAME: &str = "envoy.service.ratelimit.v3.RateLimitService";
+/// The name under which envoyproxy/ratelimit reports the health of [`SERVICE_NAME`].
 const SERVICE_ALIAS: &str = "ratelimit";
 
 /// The maximum request size for methods other than `ShouldRateLimit`.
@@ -37,7 +37,7 @@ pub(crate) async fn should_rate_limit(
     log: &RequestLog,
 ) -> Response<Body> {
     let (shared, log) = (Arc::clone(evaluator), log.clone());
-    let response = unary(request, protobuf::MESSAGE_BYTES_MAX, |message| async move {
+    let response = serve_unary_call(request, protobuf::MESSAGE_BYTES_MAX, |message| async move {
         let reply = shared
             .should_rate_limit(&protobuf::decode_call(message)?, &log)
             .await?;
@@ -53,13 +53,13 @@ pub(crate) async fn should_rate_limit(
 
 /// Handles a health check of the server (the empty service name) or of the rate limit service.
 pub(crate) async fn health(is_server_up: bool, is_ready: bool, request: Request<Incoming>) -> Response<Body> {
-    unary(request, SMALL_MESSAGE_BYTES_MAX, move |message| async move {
+    serve_unary_call(request, SMALL_MESSAGE_BYTES_MAX, move |message| async move {
         let is_serving = match protobuf::decode::<HealthCheckRequest>(message)?.service.as_str() {
             "" => is_server_up,
-            SERVICE | SERVICE_ALIAS => is_ready,
+            SERVICE_NAME | SERVICE_ALIAS => is_ready,
             _ => {
                 return Err(Status::not_found(format!(
-                    "unknown service: this server provides `{SERVICE}`"
+                    "unknown service: this server provides `{SERVICE_NAME}`"
                 )));
             }
         };
@@ -73,7 +73,7 @@ pub(crate) async fn health(is_server_up: bool, is_ready: bool, request: Request<
 }
 
 /// Serves a unary gRPC call by passing its message, of at most `bytes_max` bytes, to `method`.
-pub(crate) async fn unary<F>(
+pub(crate) async fn serve_unary_call<F>(
     request: Request<Incoming>,
     bytes_max: usize,
     method: impl FnOnce(Bytes) -> F + Send,

@@ -27,10 +27,10 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 pub(crate) struct Router {
     evaluator: Arc<Evaluator>,
     /// The SHA-256 of the bearer token. Comparing hashes keeps timing from revealing the token.
-    token_hash: Option<[u8; 32]>,
+    auth_token_hash: Option<[u8; 32]>,
     /// Whether the listener is bound to a loopback address.
-    on_loopback: bool,
-    is_ready: ReadinessCheck,
+    listens_on_loopback: bool,
+    readiness_check: ReadinessCheck,
 }
 
 impl Router {
@@ -42,29 +42,29 @@ impl Router {
     ) -> Self {
         Self {
             evaluator,
-            token_hash: token.map(|token| Sha256::digest(token).into()),
-            on_loopback: address.ip().is_loopback(),
-            is_ready,
+            auth_token_hash: token.map(|token| Sha256::digest(token).into()),
+            listens_on_loopback: address.ip().is_loopback(),
+            readiness_check: is_ready,
         }
     }
 
     /// Handles one request. A check waits at most as long as a proxied request; everything else ends within
     /// [`REQUEST_TIMEOUT`].
-    pub(crate) async fn handle(&self, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn handle_request(&self, request: Request<Incoming>) -> Response<Body> {
         let log = match request.uri().path() {
-            grpc::HEALTH_CHECK => RequestLog::default(),
+            grpc::HEALTH_CHECK_PATH => RequestLog::default(),
             _ => RequestLog::new(request.headers()),
         };
-        let response = self.dispatch(request, &log).await;
+        let response = self.route_request(request, &log).await;
         log.log_response(&response);
         response
     }
 
-    async fn dispatch(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
+    async fn route_request(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
         let version = request.version();
         let api = match request.uri().path() {
             "/v1/check" => Api::Check,
-            grpc::SHOULD_RATE_LIMIT | grpc::HEALTH_CHECK if version == Version::HTTP_2 => Api::Envoy,
+            grpc::SHOULD_RATE_LIMIT | grpc::HEALTH_CHECK_PATH if version == Version::HTTP_2 => Api::Envoy,
             _ if grpc::is_grpc(request.headers()) && version == Version::HTTP_2 => {
                 return grpc::error_response(GrpcCode::Unimplemented, "unknown gRPC method");
             }
@@ -73,15 +73,15 @@ impl Router {
                 return check::error_response(StatusCode::NOT_FOUND, message);
             }
         };
-        let is_health = request.uri().path() == grpc::HEALTH_CHECK;
+        let is_health = request.uri().path() == grpc::HEALTH_CHECK_PATH;
         if !is_health && !self.is_authorized(request.headers()) {
             self.evaluator.metrics.record_call(api, CallOutcome::Unauthorized);
-            return unauthorized(api);
+            return unauthorized_response(api);
         }
         // Even a GET consumes quota, so a web page must not be able to make a browser exhaust other clients' limits.
         if api == Api::Check
-            && self.token_hash.is_none()
-            && cross_site::may_be_from_web_page(version, request.headers(), self.on_loopback)
+            && self.auth_token_hash.is_none()
+            && cross_site::may_be_from_web_page(version, request.headers(), self.listens_on_loopback)
         {
             self.evaluator.metrics.record_call(api, CallOutcome::Unauthorized);
             let message = "browser requests require a token: set `ratelimit.token`; a proxy that checks on behalf of a \
@@ -89,11 +89,11 @@ impl Router {
             return check::error_response(StatusCode::FORBIDDEN, message);
         }
         if api == Api::Check {
-            return self.check(request, log).await;
+            return self.serve_check_request(request, log).await;
         }
         let response = async {
             if is_health {
-                let is_ready = (self.is_ready)();
+                let is_ready = (self.readiness_check)();
                 return grpc::health(is_ready, is_ready, request).await;
             }
             grpc::should_rate_limit(&self.evaluator, request, log).await
@@ -104,7 +104,7 @@ impl Router {
         })
     }
 
-    async fn check(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
+    async fn serve_check_request(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
         let malformed = |status, message: &str| {
             let metrics = &self.evaluator.metrics;
             metrics.record_call(Api::Check, CallOutcome::Malformed);
@@ -143,7 +143,7 @@ impl Router {
 
     /// Returns whether the request has the bearer token, or none is required.
     fn is_authorized(&self, headers: &HeaderMap) -> bool {
-        let Some(token) = &self.token_hash else {
+        let Some(token) = &self.auth_token_hash else {
             return true;
         };
         let header = headers.get(AUTHORIZATION);
@@ -152,7 +152,7 @@ impl Router {
     }
 }
 
-fn unauthorized(api: Api) -> Response<Body> {
+fn unauthorized_response(api: Api) -> Response<Body> {
     let message =
         "missing or invalid token: send `Authorization: Bearer TOKEN` with the value of `ratelimit.token`";
     match api {

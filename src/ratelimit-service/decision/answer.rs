@@ -15,7 +15,7 @@ pub(crate) struct ServiceDecision {
     /// Whether a denylist or a missing key rejects the call, regardless of its usage.
     pub(crate) is_forbidden: bool,
     /// Whether the call counts in all of its limits or in none, so that a denied call is not counted.
-    pub(crate) is_atomic: bool,
+    pub(crate) counts_all_or_none: bool,
     /// The label of the denial reason, if the call is denied.
     pub(crate) denial_reason: &'static str,
     /// Whether any limit applies to the call.
@@ -23,7 +23,7 @@ pub(crate) struct ServiceDecision {
     /// The status of each descriptor.
     pub(crate) statuses: Vec<LimitStatus>,
     /// The rate limit headers for the response to the client.
-    pub(crate) headers: HeaderMap,
+    pub(crate) response_headers: HeaderMap,
 }
 
 /// The rate limit status of one descriptor.
@@ -35,7 +35,7 @@ pub(crate) struct LimitStatus {
     /// The window with the fewest remaining hits.
     pub(crate) window: Option<StatusWindow>,
     /// The configured name of the limit.
-    pub(crate) name: String,
+    pub(crate) limit_name: String,
     /// The name of the rule that limits the descriptor.
     pub(crate) rule: String,
 }
@@ -82,13 +82,13 @@ impl LimitStatus {
         now: UnixMillis,
     ) -> Self {
         let mut status = Self {
-            name: descriptor.name.clone(),
+            limit_name: descriptor.name.clone(),
             ..Self::default()
         };
         match descriptor.limit {
             ResolvedLimit::Unlimited => status.is_unlimited = true,
             ResolvedLimit::Zero(period) => {
-                status.is_over_limit = !descriptor.shadow;
+                status.is_over_limit = !descriptor.is_shadow;
                 let end = period.window_at(now).end;
                 status.window = Some(StatusWindow {
                     limit: 0,
@@ -98,7 +98,7 @@ impl LimitStatus {
                     state: None,
                 });
             }
-            ResolvedLimit::Rule(rule_index) => {
+            ResolvedLimit::RuleIndex(rule_index) => {
                 status.rule = rules
                     .get(rule_index)
                     .map(|rule| rule.name.clone())
@@ -107,7 +107,7 @@ impl LimitStatus {
                     .iter()
                     .min_by_key(|w| (w.remaining, std::cmp::Reverse(w.period.nominal())));
                 let is_full = tightest.is_some_and(|state| state.remaining == 0);
-                status.is_over_limit = is_denied && is_full && !descriptor.shadow;
+                status.is_over_limit = is_denied && is_full && !descriptor.is_shadow;
                 status.window = tightest.map(|state| StatusWindow {
                     limit: state.limit,
                     period: state.period,

@@ -14,7 +14,7 @@ use weir_telemetry::clock::wall_clock;
 
 use super::answer::{LimitStatus, ServiceDecision};
 use crate::decision::state::{ActiveConfig, Evaluator, METRICS_SHARD};
-use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit, drop_replaced};
+use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit, drop_replaced_limits};
 use crate::validation::{CheckDescriptor, RequestError, validate_descriptors};
 
 /// One descriptor of a check, with its limit.
@@ -22,7 +22,7 @@ pub(crate) struct CheckItem<'q> {
     pub(crate) identity: Identity<'q>,
     pub(crate) key: KeyHash,
     pub(crate) hits: u64,
-    pub(crate) matched: Option<MatchedLimit>,
+    pub(crate) matched_limit: Option<MatchedLimit>,
 }
 
 impl Evaluator {
@@ -34,15 +34,17 @@ impl Evaluator {
     ) -> Result<ServiceDecision, RequestError> {
         validate_descriptors(domain, requested)?;
         let config = self.config.load_full();
-        let descriptors = config.descriptors()?;
-        self.report_ignored_list(&config);
-        let domain = descriptors.tree.domain(domain);
+        let descriptors = config.descriptor_matcher()?;
+        self.report_ignored_selector_list(&config);
+        let domain = descriptors.tree.find_domain(domain);
         let matches = requested.iter().map(|it| descriptors.find(domain, &it.entries));
         let mut matches: Vec<_> = matches.collect();
-        drop_replaced(&mut matches);
+        drop_replaced_limits(&mut matches);
         let counted = requested.iter().zip(&matches).map(|(requested, found)| {
             found.map_or_else(Cow::default, |found| {
-                descriptors.tree.counted_entries(found.node, &requested.entries)
+                descriptors
+                    .tree
+                    .counter_key_entries(found.node, &requested.entries)
             })
         });
         let counted: Vec<_> = counted.collect();
@@ -53,26 +55,28 @@ impl Evaluator {
                 key: self.hasher.hash(&identity),
                 identity,
                 hits: requested.hits,
-                matched: found.map(|found| found.to_limit()),
+                matched_limit: found.map(|found| found.to_limit()),
             }
         });
-        self.decide(&config, &items.collect::<Vec<_>>(), false).await
+        self.decide_check(&config, &items.collect::<Vec<_>>(), false)
+            .await
     }
 
     /// Decides a check of `items`. Waits for peers as long as a proxied request would and, if `queue` is set, in the queues of
     /// their rules.
-    pub(crate) async fn decide(
+    pub(crate) async fn decide_check(
         &self,
         config: &ActiveConfig,
         items: &[CheckItem<'_>],
         queue: bool,
     ) -> Result<ServiceDecision, RequestError> {
-        let enforcing = |item: &&CheckItem<'_>| item.matched.as_ref().is_some_and(|known| !known.shadow);
-        let counted = charges(items.iter().filter(enforcing).filter(|item| item.hits > 0))?;
-        let read_only = charges(items.iter().filter(enforcing).filter(|item| item.hits == 0))?;
+        let enforcing =
+            |item: &&CheckItem<'_>| item.matched_limit.as_ref().is_some_and(|known| !known.is_shadow);
+        let counted = charges_for_items(items.iter().filter(enforcing).filter(|item| item.hits > 0))?;
+        let read_only = charges_for_items(items.iter().filter(enforcing).filter(|item| item.hits == 0))?;
         let mut shadows = Vec::new();
         for (at, item) in items.iter().enumerate().filter(|(_, item)| !enforcing(item)) {
-            shadows.extend(charges([item])?.first().map(|charge| (at, *charge)));
+            shadows.extend(charges_for_items([item])?.first().map(|charge| (at, *charge)));
         }
         let all_charges = counted.iter().chain(&read_only).copied();
         self.decider.resync(all_charges, WaitBudget::UNLIMITED).await;
@@ -85,11 +89,11 @@ impl Evaluator {
             let budget = match queue {
                 true => WaitBudget::UNLIMITED,
                 // The pause check has already run.
-                false => WaitBudget::short(Duration::ZERO, Duration::MAX),
+                false => WaitBudget::without_queuing(Duration::ZERO, Duration::MAX),
             };
             self.decider.decide_without_slots(&counted, now, budget).await
         };
-        let announcement = self.decider.announce(decision.due);
+        let announcement = self.decider.start_gossip_flush(decision.due);
         let is_denied =
             has_zero_limit || peeked.outcome != Outcome::Admitted || decision.outcome != Outcome::Admitted;
         let mut is_new = decision.created;
@@ -112,13 +116,13 @@ impl Evaluator {
             charged.for_each(|item| self.limiter().names().record(item.key, &item.identity));
             clients.replicate_denied_name(&decision, &counted, now);
         }
-        if clients.needs_tracking() {
+        if clients.has_client_tracking_rules() {
             for (item, (rule, key)) in items.iter().filter_map(|item| Some((item, item.rule_and_key()?))) {
                 clients.track_client(rule, key, &item.identity, now);
             }
         }
         if let Some(announcement) = announcement {
-            announcement.sent().await;
+            announcement.wait_until_sent().await;
         }
         let shadowed = shadows.iter();
         let shadowed =
@@ -136,17 +140,17 @@ impl Evaluator {
             let windows = shadow.or_else(|| states.get(&item.rule_and_key()?).copied());
             let windows = windows.unwrap_or_default();
             let status = |known| LimitStatus::new(known, &config.rules, windows, is_denied, now);
-            item.matched.as_ref().map(status).unwrap_or_default()
+            item.matched_limit.as_ref().map(status).unwrap_or_default()
         };
         let statuses = items.iter().enumerate().map(status).collect();
         Ok(ServiceDecision {
             is_denied,
             is_forbidden: false,
-            is_atomic: true,
+            counts_all_or_none: true,
             denial_reason: decision.reason.label(),
             has_limit: items.iter().any(CheckItem::has_limit),
             statuses,
-            headers: config.headers(decision, peeked),
+            response_headers: config.rate_limit_headers(decision, peeked),
         })
     }
 
@@ -170,17 +174,17 @@ impl Evaluator {
             return limiter.peek(&[charge], now);
         }
         let mut decision = limiter.check(&[charge], now);
-        limiter.settle_in_full(&[charge], &mut decision, now);
+        limiter.commit_held_hits(&[charge], &mut decision, now);
         if item.hits > 0 {
             self.record_usage(&[charge], &decision, now);
         }
-        drop(self.decider.announce(decision.due));
+        drop(self.decider.start_gossip_flush(decision.due));
         if decision.created {
             limiter.names().record(charge.key, &item.identity);
         }
         if decision.outcome != Outcome::Admitted {
             self.metrics.shadow_denied();
-            config.counters.record_shadowed(charge.rule);
+            config.counters.record_shadow_denial(charge.rule);
         }
         decision
     }
@@ -188,7 +192,7 @@ impl Evaluator {
 
 /// Returns the charges of the `items` that have a rule. Items with the same key become one charge, so that all of them fit or none
 /// does. An item without hits is checked as if it had one.
-fn charges<'i, 'q: 'i>(
+fn charges_for_items<'i, 'q: 'i>(
     items: impl IntoIterator<Item = &'i CheckItem<'q>>,
 ) -> Result<Vec<Charge>, RequestError> {
     let mut order: Vec<(usize, KeyHash)> = Vec::new();
@@ -210,11 +214,11 @@ fn charges<'i, 'q: 'i>(
     order.into_iter().map(charge).collect()
 }
 
-type WindowStates<'d> = HashMap<(usize, KeyHash), &'d [WindowState]>;
+type WindowStatesByKey<'d> = HashMap<(usize, KeyHash), &'d [WindowState]>;
 
 /// Splits the window states of `decision`, which are in the order of `charges`, by rule and key.
-fn states_by_key<'d>(charges: &[Charge], decision: &'d Decision) -> WindowStates<'d> {
-    let mut states = WindowStates::new();
+fn states_by_key<'d>(charges: &[Charge], decision: &'d Decision) -> WindowStatesByKey<'d> {
+    let mut states = WindowStatesByKey::new();
     let mut rest = decision.windows.as_slice();
     for charge in charges {
         // A rule has one limit of each kind and period. Their number can change within a config generation.
@@ -246,19 +250,19 @@ fn denied_key(charges: &[Charge], decision: &Decision) -> Option<KeyHash> {
 impl CheckItem<'_> {
     /// Returns the rule index and the key of its counter, if it is counted.
     fn rule_and_key(&self) -> Option<(usize, KeyHash)> {
-        match self.matched.as_ref()?.limit {
-            ResolvedLimit::Rule(rule_index) => Some((rule_index, self.key)),
+        match self.matched_limit.as_ref()?.limit {
+            ResolvedLimit::RuleIndex(rule_index) => Some((rule_index, self.key)),
             _ => None,
         }
     }
 
     fn has_limit(&self) -> bool {
-        let limit = self.matched.as_ref().map(|known| known.limit);
-        matches!(limit, Some(ResolvedLimit::Rule(_) | ResolvedLimit::Zero(_)))
+        let limit = self.matched_limit.as_ref().map(|known| known.limit);
+        matches!(limit, Some(ResolvedLimit::RuleIndex(_) | ResolvedLimit::Zero(_)))
     }
 
     fn is_zero_limit(&self) -> bool {
-        let limit = self.matched.as_ref().map(|known| known.limit);
+        let limit = self.matched_limit.as_ref().map(|known| known.limit);
         matches!(limit, Some(ResolvedLimit::Zero(_)))
     }
 }

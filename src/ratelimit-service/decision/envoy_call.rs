@@ -11,57 +11,62 @@ use weir_core::decide::{Decision, Limiter, Outcome as Verdict};
 use weir_telemetry::clock::wall_clock;
 
 use super::answer::{LimitStatus, ServiceDecision};
-use super::envoy_counting::{CounterAction, CounterUpdate, UpdateResult};
+use super::envoy_counting::{CounterAction, CounterUpdate, CounterUpdateResult};
 use super::envoy_response;
 use super::request_log::RequestLog;
 use super::state::{ActiveConfig, Evaluator, METRICS_SHARD, ResponseOptions};
-use crate::descriptors::matcher::{DescriptorMatcher, Match, MatchedLimit, ResolvedLimit, drop_replaced};
+use crate::descriptors::matcher::{
+    DescriptorMatch, DescriptorMatcher, MatchedLimit, ResolvedLimit, drop_replaced_limits,
+};
 use crate::descriptors::tree::{Entry, NodeId};
 use crate::envoy_stats::{EnvoyStats, HitSample, LimitStat, ServiceStat};
 use crate::metrics::Api;
-use crate::protocol::call::{Call, CallDescriptor, Reply};
+use crate::protocol::call::{CallDescriptor, RateLimitCall, RateLimitReply};
 use crate::protocol::unit::Unit;
 use crate::validation::{RequestError, validate_call};
 
 /// A descriptor of a call, together with the limit that applies to it.
-struct LimitedDescriptor<'a> {
-    matched: MatchedLimit,
+struct DescriptorWithLimit<'a> {
+    matched_limit: MatchedLimit,
     /// The configured descriptor that matched; `None` if the limit came with the request.
-    config_match: Option<Match<'a>>,
+    config_match: Option<DescriptorMatch<'a>>,
     /// The entries that identify the counter.
-    counted_entries: Cow<'a, [Entry]>,
-    requested_limit: Option<u32>,
+    counter_key_entries: Cow<'a, [Entry]>,
+    limit_override: Option<u32>,
     action: CounterAction,
 }
 
 impl Evaluator {
     pub(crate) async fn should_rate_limit(
         self: &Arc<Self>,
-        call: &Call,
+        call: &RateLimitCall,
         log: &RequestLog,
-    ) -> Result<Reply, RequestError> {
+    ) -> Result<RateLimitReply, RequestError> {
         let config = self.config();
-        let standalone = self.standalone.as_ref();
+        let standalone = self.standalone_inputs.as_ref();
         let stats = standalone.map(|standalone| &*standalone.stats);
         let descriptors =
-            validate_call(&call.domain, call.descriptors.len()).and_then(|()| config.descriptors());
+            validate_call(&call.domain, call.descriptors.len()).and_then(|()| config.descriptor_matcher());
         let descriptors = descriptors.inspect_err(|_| {
             if let Some(stats) = stats {
                 stats.increment(ServiceStat::ServiceError);
             }
         })?;
-        self.report_ignored_list(&config);
-        let domain = descriptors.tree.domain(&call.domain);
+        self.report_ignored_selector_list(&config);
+        let domain = descriptors.tree.find_domain(&call.domain);
         if let (None, Some(stats)) = (domain, stats) {
-            let counters = stats.for_unknown_domain(&call.domain);
+            let counters = stats.stats_for_unknown_domain(&call.domain);
             counters.add(LimitStat::DomainNotFound, call.descriptors.len() as u64);
         }
-        let limits = limits(self.limiter(), &config, descriptors, domain, call);
+        let limits = resolve_descriptor_limits(self.limiter(), &config, descriptors, domain, call);
         let limited = limits.iter().flatten();
-        let updates = limited.filter_map(|limited| self.counter_update(limited));
+        let updates = limited.filter_map(|limited| self.build_counter_update(limited));
         let default = ResponseOptions::default();
         let behavior = standalone.map_or(&default, |standalone| &standalone.options);
-        let has_zero_limit = limits.iter().flatten().any(LimitedDescriptor::exceeds_zero_limit);
+        let has_zero_limit = limits
+            .iter()
+            .flatten()
+            .any(DescriptorWithLimit::exceeds_zero_limit);
         let stop_increment = behavior.stop_increment_over_limit.then_some(has_zero_limit);
         let counts = self.count_each(updates.collect(), stop_increment).await;
         let mut counts = counts.into_iter();
@@ -72,17 +77,17 @@ impl Evaluator {
                 statuses.push(LimitStatus::default());
                 continue;
             };
-            let is_counted = matches!(limited.matched.limit, ResolvedLimit::Rule(_));
+            let is_counted = matches!(limited.matched_limit.limit, ResolvedLimit::RuleIndex(_));
             let counted = is_counted.then(|| counts.next()).flatten();
             let (status, hit) = self.status_and_stats(&config, limited, counted.as_ref());
             if let Some(counted) = &counted {
-                let is_shadow = limited.matched.shadow || behavior.shadow_mode;
+                let is_shadow = limited.matched_limit.is_shadow || behavior.shadow_mode;
                 self.record_decision(&config, limited, counted, is_shadow);
             }
             if let (Some(stats), Some(hit)) = (stats, hit) {
                 limited.record_stats(stats, descriptors, (&call.domain, &descriptor.entries), hit);
             }
-            if let Some(counted) = counted.filter(|_| !limited.matched.shadow) {
+            if let Some(counted) = counted.filter(|_| !limited.matched_limit.is_shadow) {
                 append_decision(&mut enforced, counted.decision);
             }
             statuses.push(status);
@@ -102,12 +107,12 @@ impl Evaluator {
         let result = ServiceDecision {
             is_denied: is_over_limit && !behavior.shadow_mode,
             is_forbidden: false,
-            is_atomic: false,
+            counts_all_or_none: false,
             denial_reason: enforced.reason.label(),
             has_limit: statuses.iter().any(|status| status.window.is_some()),
-            headers: match standalone {
+            response_headers: match standalone {
                 Some(_) => http::HeaderMap::new(),
-                None => config.headers(enforced, Decision::default()),
+                None => config.rate_limit_headers(enforced, Decision::default()),
             },
             statuses,
         };
@@ -117,22 +122,24 @@ impl Evaluator {
         let outcomes = limits.iter().zip(&result.statuses);
         let passed = outcomes.filter(|(_, status)| !status.is_over_limit && !status.is_unlimited);
         let passed = passed.filter_map(|(limited, _)| Some(&limited.as_ref()?.config_match?.policy.metadata));
-        Ok(Reply {
-            response: envoy_response::response(&result, behavior.header_names.as_ref()),
-            metadata: behavior
-                .dynamic_metadata
-                .then(|| envoy_response::metadata(call, passed)),
+        Ok(RateLimitReply {
+            response: envoy_response::build_response(&result, behavior.rate_limit_header_names.as_ref()),
+            dynamic_metadata: behavior
+                .emits_dynamic_metadata
+                .then(|| envoy_response::build_dynamic_metadata(call, passed)),
         })
     }
 
-    fn counter_update(&self, limited: &LimitedDescriptor<'_>) -> Option<CounterUpdate> {
-        let ResolvedLimit::Rule(rule) = limited.matched.limit else {
+    fn build_counter_update(&self, limited: &DescriptorWithLimit<'_>) -> Option<CounterUpdate> {
+        let ResolvedLimit::RuleIndex(rule) = limited.matched_limit.limit else {
             return None;
         };
         Some(CounterUpdate {
             rule_index: rule,
-            key: self.hasher.hash(&Identity::Descriptor(&limited.counted_entries)),
-            limit: limited.requested_limit,
+            key: self
+                .hasher
+                .hash(&Identity::Descriptor(&limited.counter_key_entries)),
+            limit: limited.limit_override,
             action: limited.action,
         })
     }
@@ -141,28 +148,28 @@ impl Evaluator {
     fn record_decision(
         &self,
         config: &ActiveConfig,
-        limited: &LimitedDescriptor<'_>,
-        counted: &UpdateResult,
+        limited: &DescriptorWithLimit<'_>,
+        counted: &CounterUpdateResult,
         is_shadow: bool,
     ) {
-        let UpdateResult { key, decision, .. } = counted;
+        let CounterUpdateResult { key, decision, .. } = counted;
         let mut is_new = decision.created;
-        match (limited.matched.limit, limited.action) {
-            (ResolvedLimit::Rule(_), CounterAction::Add(_) | CounterAction::Check)
+        match (limited.matched_limit.limit, limited.action) {
+            (ResolvedLimit::RuleIndex(_), CounterAction::AddHits(_) | CounterAction::CheckOnly)
                 if counted.is_over_limit() && !is_shadow =>
             {
                 is_new |= config.counters.record_denied(decision, Some(*key), METRICS_SHARD);
             }
-            (ResolvedLimit::Rule(rule_index), CounterAction::Add(_) | CounterAction::Check) => {
+            (ResolvedLimit::RuleIndex(rule_index), CounterAction::AddHits(_) | CounterAction::CheckOnly) => {
                 config.counters.count_admitted([rule_index], METRICS_SHARD);
                 if counted.is_over_limit() {
-                    config.counters.record_shadowed(rule_index);
+                    config.counters.record_shadow_denial(rule_index);
                 }
             }
             _ => {}
         }
         if is_new {
-            let identity = Identity::Descriptor(&limited.counted_entries);
+            let identity = Identity::Descriptor(&limited.counter_key_entries);
             self.limiter().names().record(*key, &identity);
         }
     }
@@ -171,101 +178,106 @@ impl Evaluator {
     fn status_and_stats(
         &self,
         config: &ActiveConfig,
-        limited: &LimitedDescriptor<'_>,
-        counted: Option<&UpdateResult>,
+        limited: &DescriptorWithLimit<'_>,
+        counted: Option<&CounterUpdateResult>,
     ) -> (LimitStatus, Option<HitSample>) {
         let now = wall_clock();
-        let is_over_limit = counted.map_or(limited.exceeds_zero_limit(), UpdateResult::is_over_limit);
+        let is_over_limit = counted.map_or(limited.exceeds_zero_limit(), CounterUpdateResult::is_over_limit);
         let windows = counted.map_or(&[][..], |counted| &counted.decision.windows);
-        let mut status = LimitStatus::new(&limited.matched, &config.rules, windows, is_over_limit, now);
-        status.is_over_limit = is_over_limit && !limited.matched.shadow;
-        if is_over_limit && limited.matched.shadow {
+        let mut status = LimitStatus::new(&limited.matched_limit, &config.rules, windows, is_over_limit, now);
+        status.is_over_limit = is_over_limit && !limited.matched_limit.is_shadow;
+        if is_over_limit && limited.matched_limit.is_shadow {
             self.metrics.shadow_denied();
         }
         let hits = limited.action.hits();
         let hit = status.window.map(|window| HitSample {
             hits,
-            count_after: counted.map_or(hits, |counted| counted.count),
+            count_after_hits: counted.map_or(hits, |counted| counted.count),
             limit: window.limit,
             is_over_limit,
-            shadow_mode: limited.matched.shadow,
+            shadow_mode: limited.matched_limit.is_shadow,
         });
         (status, hit)
     }
 }
 
 /// Returns the limit of each descriptor of `call`.
-fn limits<'a>(
+fn resolve_descriptor_limits<'a>(
     limiter: &Limiter,
     config: &ActiveConfig,
     descriptors: &'a DescriptorMatcher,
     domain: Option<NodeId>,
-    call: &'a Call,
-) -> Vec<Option<LimitedDescriptor<'a>>> {
+    call: &'a RateLimitCall,
+) -> Vec<Option<DescriptorWithLimit<'a>>> {
     // An override without a valid unit is ignored: failing the call would admit the request.
     let requested = |descriptor: &CallDescriptor| {
         let limit = descriptor.limit.filter(|_| domain.is_some())?;
-        Some((limit.requests_per_unit, Unit::from_number(limit.unit)?))
+        Some((limit.requests_per_unit, Unit::from_proto_number(limit.unit)?))
     };
     let configured = |descriptor: &CallDescriptor| descriptors.find(domain, &descriptor.entries);
     let matches = call.descriptors.iter();
     let matches =
         matches.map(|descriptor| requested(descriptor).map_or_else(|| configured(descriptor), |_| None));
     let mut matches: Vec<_> = matches.collect();
-    drop_replaced(&mut matches);
-    let limited = |(descriptor, found): (&'a CallDescriptor, Option<Match<'a>>)| {
+    drop_replaced_limits(&mut matches);
+    let limited = |(descriptor, found): (&'a CallDescriptor, Option<DescriptorMatch<'a>>)| {
         let action = match descriptor.hits_addend.unwrap_or(call.hits_addend.max(1).into()) {
-            hits if descriptor.is_negative_hits => CounterAction::Refund(hits),
-            0 => CounterAction::Check,
-            hits => CounterAction::Add(hits),
+            hits if descriptor.is_negative_hits => CounterAction::RefundHits(hits),
+            0 => CounterAction::CheckOnly,
+            hits => CounterAction::AddHits(hits),
         };
         let Some((limit, unit)) = requested(descriptor) else {
             let found = found?;
-            let counted_entries = descriptors.tree.counted_entries(found.node, &descriptor.entries);
-            return Some(LimitedDescriptor {
-                matched: found.to_limit(),
+            let counted_entries = descriptors
+                .tree
+                .counter_key_entries(found.node, &descriptor.entries);
+            return Some(DescriptorWithLimit {
+                matched_limit: found.to_limit(),
                 config_match: Some(found),
-                counted_entries,
-                requested_limit: None,
+                counter_key_entries: counted_entries,
+                limit_override: None,
                 action,
             });
         };
         // envoyproxy/ratelimit has one counter per descriptor and window, whichever limit applies.
         let (known_limit, counted_entries) = match configured(descriptor).map(|found| found.limit) {
             _ if limit == 0 => (ResolvedLimit::Zero(unit.period()), Cow::default()),
-            Some(ResolvedLimit::Rule(rule_index))
+            Some(ResolvedLimit::RuleIndex(rule_index))
                 if config.accepts_limit(rule_index, unit, limiter.mode()) =>
             {
-                (ResolvedLimit::Rule(rule_index), Cow::from(&descriptor.entries))
+                (
+                    ResolvedLimit::RuleIndex(rule_index),
+                    Cow::from(&descriptor.entries),
+                )
             }
             _ => {
                 let domain = ("domain".to_owned(), call.domain.clone());
                 let rule_index = config.request_limit_rule(unit.period())?;
                 let entries = std::iter::once(domain).chain(descriptor.entries.clone());
-                (ResolvedLimit::Rule(rule_index), entries.collect())
+                (ResolvedLimit::RuleIndex(rule_index), entries.collect())
             }
         };
         let known = MatchedLimit {
             limit: known_limit,
             name: String::new(),
-            shadow: false,
+            is_shadow: false,
         };
-        Some(LimitedDescriptor {
-            matched: known,
+        Some(DescriptorWithLimit {
+            matched_limit: known,
             config_match: None,
-            counted_entries,
-            requested_limit: Some(limit),
+            counter_key_entries: counted_entries,
+            limit_override: Some(limit),
             action,
         })
     };
     call.descriptors.iter().zip(matches).map(limited).collect()
 }
 
-impl LimitedDescriptor<'_> {
+impl DescriptorWithLimit<'_> {
     /// Returns whether a limit of zero denies the descriptor. Such a limit has no counter, and denies everything but refunds.
     fn exceeds_zero_limit(&self) -> bool {
-        matches!(self.matched.limit, ResolvedLimit::Zero(_))
-            && !matches!(self.action, CounterAction::Refund(_))
+        matches!(self.matched_limit.limit, ResolvedLimit::Zero(_))
+            && !matches!(self.action, CounterAction::RefundHits(_))
     }
 
     fn record_stats(
@@ -277,14 +289,14 @@ impl LimitedDescriptor<'_> {
     ) {
         let counters = match self.config_match {
             Some(found) => {
-                let path = descriptors.tree.path(found.node);
-                stats.for_limit(&path, entries, found.policy.detailed_metric)
+                let path = descriptors.tree.path_from_root(found.node);
+                stats.stats_for_limit(&path, entries, found.policy.detailed_metric)
             }
-            None => stats.for_override(domain, entries),
+            None => stats.stats_for_limit_override(domain, entries),
         };
         match self.action {
-            CounterAction::Refund(hits) => counters.add(LimitStat::TotalNegativeHits, hits),
-            CounterAction::Add(_) | CounterAction::Check => stats.record(&counters, hit),
+            CounterAction::RefundHits(hits) => counters.add(LimitStat::TotalNegativeHits, hits),
+            CounterAction::AddHits(_) | CounterAction::CheckOnly => stats.record_hits(&counters, hit),
         }
     }
 }

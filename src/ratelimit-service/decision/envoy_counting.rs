@@ -22,17 +22,17 @@ use super::state::Evaluator;
 use crate::LEASE_WAIT_MAX;
 
 /// The part of [`LEASE_WAIT_MAX`] that a call may spend waiting for the peers' counts after a process pause.
-const PAUSE_WAIT_MAX: Duration = Duration::from_millis(5);
+const WAIT_AFTER_PAUSE_MAX: Duration = Duration::from_millis(5);
 /// All waits of a call in gossip mode end within this time. Envoy's timeout is 20 ms, and includes the network.
-const TOTAL_WAIT_MAX: Duration = Duration::from_millis(12);
+const CALL_TOTAL_WAIT_MAX: Duration = Duration::from_millis(12);
 /// The delays, in milliseconds, between attempts to count denied hits. Their sum exceeds a peer's timeout.
-const RECOUNT_DELAYS_MS: [u64; 6] = [10, 20, 40, 80, 160, 320];
+const COUNT_RETRY_DELAYS_MS: [u64; 6] = [10, 20, 40, 80, 160, 320];
 /// The number of descriptors after which replication is woken early. Otherwise, at 10,000 calls per second, each tick would
 /// process 1,000 changed counters and delay calls on the same core by almost a millisecond.
-pub(crate) const DESCRIPTORS_PER_WAKE: u64 = 128;
+pub(crate) const DESCRIPTORS_PER_GOSSIP_WAKE: u64 = 128;
 
 /// The cap on the hits of one descriptor. It exceeds every limit that envoyproxy/ratelimit supports.
-const HITS_MAX: u64 = 1 << 32;
+const DESCRIPTOR_HITS_MAX: u64 = 1 << 32;
 
 /// The operation that one descriptor performs on its counter.
 #[derive(Clone, Copy, Debug)]
@@ -46,14 +46,14 @@ pub(crate) struct CounterUpdate {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CounterAction {
-    Add(u64),
+    AddHits(u64),
     /// Checks the limit without counting. A count of exactly the limit passes.
-    Check,
-    Refund(u64),
+    CheckOnly,
+    RefundHits(u64),
 }
 
 /// The result of a [`CounterUpdate`].
-pub(crate) struct UpdateResult {
+pub(crate) struct CounterUpdateResult {
     pub(crate) key: KeyHash,
     /// The decision, which is a denial if the descriptor is over its limit.
     pub(crate) decision: Decision,
@@ -64,13 +64,13 @@ pub(crate) struct UpdateResult {
 impl CounterAction {
     pub(crate) fn hits(self) -> u64 {
         match self {
-            Self::Add(hits) | Self::Refund(hits) => hits,
-            Self::Check => 0,
+            Self::AddHits(hits) | Self::RefundHits(hits) => hits,
+            Self::CheckOnly => 0,
         }
     }
 }
 
-impl UpdateResult {
+impl CounterUpdateResult {
     pub(crate) fn is_over_limit(&self) -> bool {
         self.decision.outcome != Outcome::Admitted
     }
@@ -85,7 +85,7 @@ impl Evaluator {
         self: &Arc<Self>,
         updates: Vec<CounterUpdate>,
         stop_increment: Option<bool>,
-    ) -> Vec<UpdateResult> {
+    ) -> Vec<CounterUpdateResult> {
         let (evaluator, started) = (Arc::clone(self), Instant::now());
         let mut counting =
             Box::pin(async move { evaluator.count_all(updates, stop_increment, started).await });
@@ -97,16 +97,16 @@ impl Evaluator {
         };
         let due = counts.iter().map(|counted| counted.decision.due);
         let due = due.fold(self.sync_action_for_load(counts.len() as u64), SyncAction::max);
-        if let Some(announcement) = self.decider.announce(due) {
-            let time_left = TOTAL_WAIT_MAX.saturating_sub(started.elapsed());
-            announcement.sent_within(time_left).await;
+        if let Some(announcement) = self.decider.start_gossip_flush(due) {
+            let time_left = CALL_TOTAL_WAIT_MAX.saturating_sub(started.elapsed());
+            announcement.wait_until_sent_within(time_left).await;
         }
         counts
     }
 
     fn sync_action_for_load(&self, descriptors: u64) -> SyncAction {
         let before = self.descriptors_counted.fetch_add(descriptors, Relaxed);
-        if before % DESCRIPTORS_PER_WAKE + descriptors >= DESCRIPTORS_PER_WAKE {
+        if before % DESCRIPTORS_PER_GOSSIP_WAKE + descriptors >= DESCRIPTORS_PER_GOSSIP_WAKE {
             SyncAction::Wake
         } else {
             SyncAction::No
@@ -118,12 +118,12 @@ impl Evaluator {
         mut updates: Vec<CounterUpdate>,
         stop_increment: Option<bool>,
         started: Instant,
-    ) -> Vec<UpdateResult> {
-        let charges = updates.iter().map(|update| update.charge(Hits::ONE));
-        let budget = WaitBudget::short(PAUSE_WAIT_MAX, LEASE_WAIT_MAX);
+    ) -> Vec<CounterUpdateResult> {
+        let charges = updates.iter().map(|update| update.charge_for(Hits::ONE));
+        let budget = WaitBudget::without_queuing(WAIT_AFTER_PAUSE_MAX, LEASE_WAIT_MAX);
         self.decider.resync(charges, budget).await;
         if let Some(is_any_over) = stop_increment {
-            self.stop_increments(&mut updates, is_any_over);
+            self.skip_increments_if_over_limit(&mut updates, is_any_over);
         }
         if let [update] = *updates {
             return vec![self.apply(update, started).await];
@@ -150,90 +150,93 @@ impl Evaluator {
     }
 
     /// Implements `STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT`.
-    fn stop_increments(&self, updates: &mut [CounterUpdate], is_any_over: bool) {
+    fn skip_increments_if_over_limit(&self, updates: &mut [CounterUpdate], is_any_over: bool) {
         let would_exceed = |update: &CounterUpdate| {
-            let UpdateResult { decision, .. } = self.check(update);
+            let CounterUpdateResult { decision, .. } = self.check_without_counting(update);
             let hits = update.action.hits();
             let is_full = decision.windows.iter().any(|state| state.remaining < hits);
-            !matches!(update.action, CounterAction::Refund(_))
+            !matches!(update.action, CounterAction::RefundHits(_))
                 && (is_full || decision.outcome != Outcome::Admitted)
         };
         let exceeding: Vec<_> = updates.iter().map(would_exceed).collect();
         if is_any_over || exceeding.contains(&true) {
             let fitting = updates.iter_mut().zip(exceeding).filter(|(_, exceeds)| !exceeds);
-            for (update, _) in fitting.filter(|(update, _)| matches!(update.action, CounterAction::Add(_))) {
-                update.action = CounterAction::Check;
+            for (update, _) in
+                fitting.filter(|(update, _)| matches!(update.action, CounterAction::AddHits(_)))
+            {
+                update.action = CounterAction::CheckOnly;
             }
         }
     }
 
-    async fn apply(&self, update: CounterUpdate, started: Instant) -> UpdateResult {
+    async fn apply(&self, update: CounterUpdate, started: Instant) -> CounterUpdateResult {
         match update.action {
-            CounterAction::Check => self.check(&update),
-            CounterAction::Add(hits) => self.add(&update, hits, started).await,
-            CounterAction::Refund(hits) => {
-                let mut counted = self.adjust(&update, Adjustment::Refund(hits));
+            CounterAction::CheckOnly => self.check_without_counting(&update),
+            CounterAction::AddHits(hits) => self.add_hits(&update, hits, started).await,
+            CounterAction::RefundHits(hits) => {
+                let mut counted = self.adjust_counter(&update, Adjustment::Refund(hits));
                 counted.decision.outcome = Outcome::Admitted;
                 counted
             }
         }
     }
 
-    async fn add(&self, update: &CounterUpdate, hits: u64, started: Instant) -> UpdateResult {
-        let hits = hits.min(HITS_MAX);
+    async fn add_hits(&self, update: &CounterUpdate, hits: u64, started: Instant) -> CounterUpdateResult {
+        let hits = hits.min(DESCRIPTOR_HITS_MAX);
         let Some(cost) = u32::try_from(hits).ok().and_then(Hits::try_new) else {
-            return self.adjust(update, Adjustment::Count(hits));
+            return self.adjust_counter(update, Adjustment::Count(hits));
         };
-        let (limiter, charges) = (self.limiter(), [update.charge(cost)]);
-        let now = self.set_request_limit(update);
+        let (limiter, charges) = (self.limiter(), [update.charge_for(cost)]);
+        let now = self.apply_limit_override(update);
         // The pause check has already run for the whole call.
-        let budget = WaitBudget::short(Duration::ZERO, LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
+        let budget =
+            WaitBudget::without_queuing(Duration::ZERO, LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
         let mut decision = self.decider.decide_without_slots(&charges, now, budget).await;
         if decision.outcome == Outcome::Admitted {
             let tightest = decision.windows.iter().min_by_key(|state| state.remaining);
             let count = tightest.map_or(0, |state| state.limit.saturating_sub(state.remaining));
             let key = update.key;
-            return UpdateResult { key, decision, count };
+            return CounterUpdateResult { key, decision, count };
         }
-        let now = self.set_request_limit(update);
+        let now = self.apply_limit_override(update);
         if !limiter.exceeds_counted(update.rule_index, update.key, hits, now) {
-            self.count_denied_later(*update, hits, now);
-            let checked = self.check(update);
-            return UpdateResult { decision, ..checked };
+            self.count_denied_hits_later(*update, hits, now);
+            let checked = self.check_without_counting(update);
+            return CounterUpdateResult { decision, ..checked };
         }
-        let counted = self.adjust(update, Adjustment::Count(hits));
+        let counted = self.adjust_counter(update, Adjustment::Count(hits));
         decision.due = decision.due.max(counted.decision.due);
         decision.created |= counted.decision.created;
         for (state, after) in decision.windows.iter_mut().zip(&counted.decision.windows) {
             state.remaining = state.remaining.min(after.remaining);
         }
-        UpdateResult { decision, ..counted }
+        CounterUpdateResult { decision, ..counted }
     }
 
     /// Counts denied hits in a background task, once the calls that held the rest of the limit at `now` have been counted. If
     /// their counts do not arrive, for example because a node has failed, the hits are counted after the last delay.
-    fn count_denied_later(&self, update: CounterUpdate, hits: u64, now: UnixMillis) {
+    fn count_denied_hits_later(&self, update: CounterUpdate, hits: u64, now: UnixMillis) {
         let decider = self.decider.clone();
         tokio::spawn(async move {
             let limiter = decider.limiter();
-            for pause in RECOUNT_DELAYS_MS {
+            for pause in COUNT_RETRY_DELAYS_MS {
                 tokio::time::sleep(Duration::from_millis(pause)).await;
                 if limiter.exceeds_counted(update.rule_index, update.key, hits, now) {
                     break;
                 }
             }
             let usage = limiter.adjust(update.rule_index, update.key, Adjustment::Count(hits), now);
-            drop(decider.announce(usage.due));
+            drop(decider.start_gossip_flush(usage.due));
         });
     }
 
-    fn check(&self, update: &CounterUpdate) -> UpdateResult {
-        self.adjust(update, Adjustment::Count(0))
+    fn check_without_counting(&self, update: &CounterUpdate) -> CounterUpdateResult {
+        self.adjust_counter(update, Adjustment::Count(0))
     }
 
     /// Changes the count regardless of the limit. The descriptor is over if the count then exceeds it.
-    fn adjust(&self, update: &CounterUpdate, change: Adjustment) -> UpdateResult {
-        let (limiter, now) = (self.limiter(), self.set_request_limit(update));
+    fn adjust_counter(&self, update: &CounterUpdate, change: Adjustment) -> CounterUpdateResult {
+        let (limiter, now) = (self.limiter(), self.apply_limit_override(update));
         let usage = limiter.adjust(update.rule_index, update.key, change, now);
         let windows = usage.windows.iter().zip(usage.used.iter().copied()).enumerate();
         let fullest = windows.max_by_key(|(_, (state, used))| i128::from(*used) - i128::from(state.limit));
@@ -250,11 +253,11 @@ impl Evaluator {
             ..Decision::default()
         };
         let key = update.key;
-        UpdateResult { key, decision, count }
+        CounterUpdateResult { key, decision, count }
     }
 
     /// Sets the limit that applies to `update` in the current window, and returns the current time.
-    fn set_request_limit(&self, update: &CounterUpdate) -> UnixMillis {
+    fn apply_limit_override(&self, update: &CounterUpdate) -> UnixMillis {
         let now = wall_clock();
         self.limiter()
             .state_limit(update.rule_index, update.key, update.limit.map(u64::from), now);
@@ -263,7 +266,7 @@ impl Evaluator {
 }
 
 impl CounterUpdate {
-    fn charge(&self, hits: Hits) -> Charge {
+    fn charge_for(&self, hits: Hits) -> Charge {
         let (rule, key) = (self.rule_index, self.key);
         Charge { rule, key, hits }
     }

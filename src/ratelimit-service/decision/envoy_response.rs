@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::answer::{LimitStatus, ServiceDecision};
-use crate::protocol::call::{Call, CallDescriptor};
+use crate::protocol::call::{CallDescriptor, RateLimitCall};
 use crate::protocol::messages::{
     Code, DescriptorStatus, Duration, HeaderValue, RateLimit, RateLimitResponse,
 };
@@ -11,8 +11,11 @@ use crate::protocol::unit::Unit;
 
 /// Builds the `RateLimitResponse`. With `header_names`, adds headers for the limit, remaining hits and reset time of the
 /// tightest descriptor.
-pub(crate) fn response(decision: &ServiceDecision, header_names: Option<&[String; 3]>) -> RateLimitResponse {
-    let headers = decision.headers.iter().map(|(name, value)| HeaderValue {
+pub(crate) fn build_response(
+    decision: &ServiceDecision,
+    header_names: Option<&[String; 3]>,
+) -> RateLimitResponse {
+    let headers = decision.response_headers.iter().map(|(name, value)| HeaderValue {
         key: name.as_str().to_owned(),
         value: value.to_str().unwrap_or_default().to_owned(),
     });
@@ -30,24 +33,24 @@ pub(crate) fn response(decision: &ServiceDecision, header_names: Option<&[String
         value: value.to_string(),
     });
     RateLimitResponse {
-        overall_code: code(decision.is_denied).into(),
+        overall_code: response_code(decision.is_denied).into(),
         statuses: decision.statuses.iter().map(descriptor_status).collect(),
         response_headers_to_add: headers.chain(named).collect(),
     }
 }
 
-fn code(is_over: bool) -> Code {
+fn response_code(is_over: bool) -> Code {
     if is_over { Code::OverLimit } else { Code::Ok }
 }
 
 fn descriptor_status(status: &LimitStatus) -> DescriptorStatus {
     let unlimited = if status.is_unlimited { u32::MAX } else { 0 };
     DescriptorStatus {
-        code: code(status.is_over_limit).into(),
+        code: response_code(status.is_over_limit).into(),
         current_limit: status.window.map(|window| RateLimit {
             requests_per_unit: saturating_u32(window.limit),
-            unit: Unit::from_period(window.period).map_or(0, Unit::number),
-            name: status.name.clone(),
+            unit: Unit::from_period(window.period).map_or(0, Unit::proto_number),
+            name: status.limit_name.clone(),
         }),
         limit_remaining: status
             .window
@@ -63,15 +66,15 @@ fn saturating_u32(count: u64) -> u32 {
 }
 
 /// Returns the dynamic metadata: the call, and the merged `metadata` of the descriptors that `passed`.
-pub(crate) fn metadata<'m>(
-    call: &Call,
+pub(crate) fn build_dynamic_metadata<'m>(
+    call: &RateLimitCall,
     passed: impl Iterator<Item = &'m Map<String, Value>>,
 ) -> Map<String, Value> {
     let mut merged = Map::new();
-    passed.for_each(|metadata| merge(&mut merged, metadata));
+    passed.for_each(|metadata| merge_json_maps(&mut merged, metadata));
     let descriptors = call.descriptors.iter().map(descriptor_metadata).collect();
     let hits = (call.hits_addend > 0).then(|| call.hits_addend.into());
-    present_fields([
+    map_of_present_fields([
         ("domain", Some(call.domain.as_str().into())),
         ("descriptors", Some(descriptors)),
         ("hitsAddend", hits),
@@ -81,18 +84,18 @@ pub(crate) fn metadata<'m>(
 
 fn descriptor_metadata(descriptor: &CallDescriptor) -> Value {
     let limit = descriptor.limit.map(|limit| {
-        let unit = Unit::from_number(limit.unit).map_or("UNKNOWN", Unit::name);
+        let unit = Unit::from_proto_number(limit.unit).map_or("UNKNOWN", Unit::name);
         format!("requests_per_unit:{} unit:{unit}", limit.requests_per_unit).into()
     });
     let entry = |(key, value): &(String, String)| format!("{key}={value}");
-    Value::Object(present_fields([
+    Value::Object(map_of_present_fields([
         ("entries", Some(descriptor.entries.iter().map(entry).collect())),
         ("limit", limit),
         ("hitsAddend", descriptor.hits_addend.map(Value::from)),
     ]))
 }
 
-fn present_fields<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<String, Value> {
+fn map_of_present_fields<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<String, Value> {
     fields
         .into_iter()
         .filter_map(|(name, value)| Some((name.to_owned(), value?)))
@@ -100,10 +103,10 @@ fn present_fields<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<Str
 }
 
 /// Merges `from` into `into`, recursively for nested maps. In any other conflict, the value in `into` wins.
-fn merge(into: &mut Map<String, Value>, from: &Map<String, Value>) {
+fn merge_json_maps(into: &mut Map<String, Value>, from: &Map<String, Value>) {
     for (key, value) in from {
         match (into.get_mut(key), value) {
-            (Some(Value::Object(into)), Value::Object(from)) => merge(into, from),
+            (Some(Value::Object(into)), Value::Object(from)) => merge_json_maps(into, from),
             (Some(_), _) => {}
             (None, _) => drop(into.insert(key.clone(), value.clone())),
         }

@@ -8,13 +8,13 @@ use std::sync::{Mutex, PoisonError};
 
 use weir_core::UnixMillis;
 
-use crate::validation::{NAMES_MAX, RequestError};
+use crate::validation::{LIMIT_NAMES_MAX, RequestError};
 
 /// The limit names in use, each with the end of its last window.
 #[derive(Default)]
-pub(crate) struct LimitNames(Mutex<HashMap<String, UnixMillis>>);
+pub(crate) struct LimitNamesInUse(Mutex<HashMap<String, UnixMillis>>);
 
-impl LimitNames {
+impl LimitNamesInUse {
     /// Records that `name` is in use `until` the end of its window.
     ///
     /// # Errors
@@ -31,8 +31,8 @@ impl LimitNames {
             return Ok(());
         }
         names.retain(|_, until| now < *until);
-        if names.len() >= NAMES_MAX {
-            return Err(RequestError::TooManyNames);
+        if names.len() >= LIMIT_NAMES_MAX {
+            return Err(RequestError::TooManyLimitNames);
         }
         names.insert(name.to_owned(), until);
         Ok(())
@@ -45,14 +45,14 @@ mod tests {
 
     #[test]
     fn a_new_name_waits_for_the_window_of_another_to_end() {
-        let names = LimitNames::default();
+        let names = LimitNamesInUse::default();
         let register = |name: usize, until, now| {
             names
                 .register(&name.to_string(), UnixMillis(until), UnixMillis(now))
                 .is_ok()
         };
-        assert!((0..NAMES_MAX).all(|name| register(name, 10 + name as u64, 0)));
-        assert!(!register(NAMES_MAX, 20, 9) && register(1, 5_000, 9));
-        assert!(register(NAMES_MAX, 20, 11) && !register(NAMES_MAX + 1, 20, 11));
+        assert!((0..LIMIT_NAMES_MAX).all(|name| register(name, 10 + name as u64, 0)));
+        assert!(!register(LIMIT_NAMES_MAX, 20, 9) && register(1, 5_000, 9));
+        assert!(register(LIMIT_NAMES_MAX, 20, 11) && !register(LIMIT_NAMES_MAX + 1, 20, 11));
     }
 }

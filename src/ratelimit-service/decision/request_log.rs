@@ -12,13 +12,13 @@ use weir_telemetry::log::{debug, debug_enabled, truncated};
 use super::answer::{LimitStatus, ServiceDecision};
 use crate::descriptors::tree::Entry;
 
-const TARGET: &str = "weir::request::ratelimit";
+const LOG_TARGET: &str = "weir::request::ratelimit";
 
 /// Logs the debug events of one request. The default value logs nothing.
 #[derive(Clone, Default)]
 pub(crate) struct RequestLog {
     /// The request ID; `None` unless debug logging was enabled when the request arrived.
-    id: Option<Arc<str>>,
+    request_id: Option<Arc<str>>,
 }
 
 impl RequestLog {
@@ -26,7 +26,7 @@ impl RequestLog {
     #[inline]
     pub(crate) fn new(headers: &HeaderMap) -> Self {
         Self {
-            id: debug_enabled().then(|| request_id(headers)),
+            request_id: debug_enabled().then(|| request_id(headers)),
         }
     }
 
@@ -38,7 +38,7 @@ impl RequestLog {
         domain: Option<&str>,
         mut descriptors: impl Iterator<Item = &'e [Entry]>,
     ) {
-        if let Some(id) = &self.id {
+        if let Some(id) = &self.request_id {
             log_decision(id, decision, domain, &mut descriptors);
         }
     }
@@ -46,19 +46,19 @@ impl RequestLog {
     /// Logs the final status, also of a request that was rejected before any decision.
     #[inline]
     pub(crate) fn log_response<B>(&self, response: &Response<B>) {
-        if let Some(id) = &self.id {
-            log_status(id, response.status().as_u16(), response.headers());
+        if let Some(id) = &self.request_id {
+            log_response_status(id, response.status().as_u16(), response.headers());
         }
     }
 }
 
 #[cold]
 fn request_id(headers: &HeaderMap) -> Arc<str> {
-    static SEQUENCE: AtomicU64 = AtomicU64::new(1);
+    static NEXT_REQUEST_NUMBER: AtomicU64 = AtomicU64::new(1);
     let given = headers.get("x-request-id").and_then(|id| id.to_str().ok());
     match given.filter(|id| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_graphic())) {
         Some(id) => truncated(id).into(),
-        None => format!("ratelimit-{}", SEQUENCE.fetch_add(1, Relaxed)).into(),
+        None => format!("ratelimit-{}", NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed)).into(),
     }
 }
 
@@ -75,13 +75,13 @@ fn log_decision(
             keys.join(",")
         });
         debug!(
-            target: TARGET,
+            target: LOG_TARGET,
             request_id,
             domain = domain.map(truncated),
             descriptor,
             keys = keys.as_deref().map(truncated),
-            rule = [&status.rule, &status.name].into_iter().find(|name| !name.is_empty()),
-            outcome = outcome(decision, status),
+            rule = [&status.rule, &status.limit_name].into_iter().find(|name| !name.is_empty()),
+            outcome = outcome_label(decision, status),
             reason = status.is_over_limit.then_some(decision.denial_reason),
             window = status.window.map(|window| window.label()),
             limit = status.window.map(|window| window.limit),
@@ -92,19 +92,19 @@ fn log_decision(
     }
 }
 
-fn outcome(decision: &ServiceDecision, status: &LimitStatus) -> &'static str {
+fn outcome_label(decision: &ServiceDecision, status: &LimitStatus) -> &'static str {
     match status.window {
         _ if status.is_over_limit => "denied",
         None if status.is_unlimited => "unlimited",
         None => "no-limit",
-        Some(_) if decision.is_denied && decision.is_atomic => "not-counted",
+        Some(_) if decision.is_denied && decision.counts_all_or_none => "not-counted",
         Some(_) => "admitted",
     }
 }
 
 #[cold]
-fn log_status(request_id: &str, status: u16, headers: &HeaderMap) {
+fn log_response_status(request_id: &str, status: u16, headers: &HeaderMap) {
     // Only errors have `grpc-status` in the headers; a successful call has it in the trailers.
     let grpc_status = headers.get("grpc-status").and_then(|code| code.to_str().ok());
-    debug!(target: TARGET, request_id, status, grpc_status, "request finished");
+    debug!(target: LOG_TARGET, request_id, status, grpc_status, "request finished");
 }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use weir_config::request::path::RequestPath;
 use weir_config::{Config, DenyReason, OnMissingKey};
 use weir_core::decide::{Adjustment, DenialReason};
-use weir_core::{CountBy, Identity, LimitKind, MissingPolicy, Period, Rule, WindowLimit};
+use weir_core::{CountBy, Identity, LimitKind, MissingKeyPolicy, Period, Rule, WindowLimit};
 use weir_node::RuleCounters;
 use weir_telemetry::clock::wall_clock;
 
@@ -13,19 +13,19 @@ use super::answer::{LimitStatus, ServiceDecision};
 use super::check::CheckItem;
 use super::rule_selection::{CheckAttributes, Tier, TierSet};
 use super::state::{ActiveConfig, Evaluator};
-use crate::client_lookup::identity;
+use crate::client_lookup::identity_from_key;
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit};
-use crate::validation::{NAME_BYTES_MAX, RequestError};
+use crate::validation::{LIMIT_NAME_BYTES_MAX, RequestError};
 
 /// The limit of the internal rules that count request-supplied limits. It applies to a key until a request sets another.
 const PLACEHOLDER_LIMIT: u64 = u32::MAX as u64;
 
 impl Evaluator {
     /// Decides a check under the rule called `name`. `hits` defaults to the rule's cost. With `queue`, it waits in the rule's queue.
-    pub(crate) async fn check_rule(
+    pub(crate) async fn check_named_rule(
         &self,
         name: &str,
-        client: &CheckClient,
+        client: &ClientIdentifiers,
         hits: Option<u64>,
         queue: Option<bool>,
     ) -> Result<ServiceDecision, RequestError> {
@@ -34,13 +34,13 @@ impl Evaluator {
         let (_, rule) = found.ok_or_else(|| RequestError::UnknownRule(name.to_owned()))?;
         let (key, mut attrs) = (client.key_for(rule), client.attributes()?);
         let path;
-        let identity = match (client.missing_policy(rule), &rule.count_by, key) {
-            (Some(MissingPolicy::Ip), ..) => {
-                let address = attrs.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let identity = match (client.missing_key_policy(rule), &rule.count_by, key) {
+            (Some(MissingKeyPolicy::Ip), ..) => {
+                let address = attrs.client_ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
                 Ok(rule.prefixes(config.ip_prefixes).identity(address))
             }
-            (Some(MissingPolicy::Skip), ..) => Err(OnMissingKey::Skip),
-            (Some(MissingPolicy::Deny), ..) => Err(OnMissingKey::Deny),
+            (Some(MissingKeyPolicy::Skip), ..) => Err(OnMissingKey::Skip),
+            (Some(MissingKeyPolicy::Deny), ..) => Err(OnMissingKey::Deny),
             (None, CountBy::Path, Some(key)) => {
                 let no_path = || RequestError::KeyNotPath(name.to_owned());
                 let text = std::str::from_utf8(key).map_err(|_| no_path())?;
@@ -48,12 +48,13 @@ impl Evaluator {
                 attrs.path = Some(path.normal());
                 Ok(Identity::Path(path.counted()))
             }
-            _ => Ok(identity(rule, key, config.ip_prefixes)?),
+            _ => Ok(identity_from_key(rule, key, config.ip_prefixes)?),
         };
-        let is_shared = client.missing_policy(rule) == Some(MissingPolicy::Ip) && attrs.address.is_none();
+        let is_shared =
+            client.missing_key_policy(rule) == Some(MissingKeyPolicy::Ip) && attrs.client_ip.is_none();
         let text = std::str::from_utf8(key.unwrap_or_default()).ok();
         match &rule.count_by {
-            CountBy::Ip => attrs.address = text.and_then(|text| text.parse::<IpAddr>().ok()),
+            CountBy::Ip => attrs.client_ip = text.and_then(|text| text.parse::<IpAddr>().ok()),
             CountBy::Consumer => attrs.consumer = text,
             CountBy::Header(header) if !client.has_multiple_keys => {
                 attrs.header = Some((header, key.unwrap_or_default()));
@@ -68,26 +69,27 @@ impl Evaluator {
         };
         let rule = config.rules.get(tier.rule_index).unwrap_or(rule);
         if is_shared {
-            self.metrics.without_key(name);
+            self.metrics.checks_without_key(name);
         }
         if tier.has_variable_cost && hits.is_none() {
-            self.metrics
-                .incomplete(|| format!("the `hits` of rule `{name}` without the cost of each request"));
+            self.metrics.incomplete_checks(|| {
+                format!("the `hits` of rule `{name}` without the cost of each request")
+            });
         }
         let item = CheckItem {
             key: self.hasher.hash(&identity),
             identity,
             hits: hits.unwrap_or(u64::from(rule.hits.get())),
-            matched: Some(MatchedLimit {
-                limit: ResolvedLimit::Rule(tier.rule_index),
+            matched_limit: Some(MatchedLimit {
+                limit: ResolvedLimit::RuleIndex(tier.rule_index),
                 name: rule.name.clone(),
-                shadow: rule.options.shadow,
+                is_shadow: rule.options.shadow,
             }),
         };
-        let result = self.decide(&config, &[item], queue == Some(true)).await?;
+        let result = self.decide_check(&config, &[item], queue == Some(true)).await?;
         if result.is_denied && queue.is_none() && has_queue(rule) {
             self.metrics
-                .incomplete(|| format!("the `queue` of rule `{name}` without the parameter `queue`"));
+                .incomplete_checks(|| format!("the `queue` of rule `{name}` without the parameter `queue`"));
         }
         Ok(result)
     }
@@ -97,15 +99,15 @@ impl Evaluator {
     pub(crate) async fn check_limit(
         &self,
         (name, limit): (&str, &str),
-        client: &CheckClient,
+        client: &ClientIdentifiers,
         hits: Option<u64>,
     ) -> Result<ServiceDecision, RequestError> {
         let config = self.config();
         let key = client.key.clone().and_then(|key| String::from_utf8(key).ok());
-        let key = key.filter(|_| (1..=NAME_BYTES_MAX).contains(&name.len()));
+        let key = key.filter(|_| (1..=LIMIT_NAME_BYTES_MAX).contains(&name.len()));
         let key = key.ok_or(RequestError::InvalidNameOrKey)?;
         let (limit, period, rule_index) = parse_limit(&config, limit)?;
-        let tiers = config.rule_matcher.unconditional();
+        let tiers = config.rule_matcher.catch_all_tier();
         if let Err(result) = self.select_tier(&config, name, tiers, client.attributes()?, Ok(())) {
             return Ok(*result);
         }
@@ -116,18 +118,18 @@ impl Evaluator {
         let identity = Identity::Descriptor(&entries);
         let (limiter, key, hits) = (self.limiter(), self.hasher.hash(&identity), hits.unwrap_or(1));
         let matched = Some(MatchedLimit {
-            limit: ResolvedLimit::Rule(rule_index),
+            limit: ResolvedLimit::RuleIndex(rule_index),
             name: name.to_owned(),
-            shadow: false,
+            is_shadow: false,
         });
         let items = [CheckItem {
             identity,
             key,
             hits,
-            matched,
+            matched_limit: matched,
         }];
         limiter.state_limit(rule_index, key, Some(limit), now);
-        let mut result = self.decide(&config, &items, false).await?;
+        let mut result = self.decide_check(&config, &items, false).await?;
         // A request's limit is set for one window only. If the wait for a lease outlasted that window, the check was admitted
         // without a limit.
         let is_unlimited =
@@ -135,9 +137,9 @@ impl Evaluator {
         if !result.is_denied && result.statuses.iter().any(is_unlimited) {
             let now = wall_clock();
             let usage = limiter.adjust(rule_index, key, Adjustment::Refund(hits), now);
-            drop(self.decider.announce(usage.due));
+            drop(self.decider.start_gossip_flush(usage.due));
             limiter.state_limit(rule_index, key, Some(limit), now);
-            result = self.decide(&config, &items, false).await?;
+            result = self.decide_check(&config, &items, false).await?;
         }
         for status in &mut result.statuses {
             name.clone_into(&mut status.rule);
@@ -157,17 +159,17 @@ impl Evaluator {
         attrs: CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
     ) -> Result<(&'t Tier, K), Box<ServiceDecision>> {
-        let selected = config.rule_matcher.select(tiers, &attrs, key);
+        let selected = config.rule_matcher.select_tier(tiers, &attrs, key);
         if let Some((list, attribute)) = attrs.unevaluated_list.into_inner() {
             self.metrics
-                .incomplete(|| format!("`{list}` to checks of `{name}` without {attribute}"));
+                .incomplete_checks(|| format!("`{list}` to checks of `{name}` without {attribute}"));
         }
         let mut result = ServiceDecision::default();
         match selected {
             Ok(Some((tier, Some(key)))) => return Ok((tier, key)),
             Ok(Some((tier, None))) => {
                 self.metrics.shadow_denied();
-                config.counters.record_shadowed(tier.rule_index);
+                config.counters.record_shadow_denial(tier.rule_index);
             }
             Ok(None) => {}
             Err((rejection, tier)) => {
@@ -176,7 +178,7 @@ impl Evaluator {
                     DenyReason::MissingKey => DenialReason::Unidentified,
                 };
                 let rule = tier.and_then(|tier| config.rules.get(tier.rule_index));
-                let rule_name = rule.map_or(RuleCounters::ALL_RULES, |rule| &rule.name);
+                let rule_name = rule.map_or(RuleCounters::ALL_RULES_LABEL, |rule| &rule.name);
                 config.counters.record_rejected(rule_name, reason);
                 (result.is_denied, result.is_forbidden, result.denial_reason) = (true, true, reason.label());
             }
@@ -196,7 +198,7 @@ fn has_queue(rule: &Rule) -> bool {
 
 /// Parses the limit in `text`. Returns its hits, its period, and the index of the internal rule for that period.
 fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize), RequestError> {
-    let limit = (text.len() <= NAME_BYTES_MAX).then(|| text.parse::<WindowLimit>().ok());
+    let limit = (text.len() <= LIMIT_NAME_BYTES_MAX).then(|| text.parse::<WindowLimit>().ok());
     let limit = limit.flatten();
     let limit = limit.filter(|limit| limit.is_window() && limit.limit.hits() < PLACEHOLDER_LIMIT);
     let found =
@@ -206,7 +208,7 @@ fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize)
 
 /// The client that a `/v1/check` request identifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CheckClient {
+pub(crate) struct ClientIdentifiers {
     pub key: Option<Vec<u8>>,
     /// Whether `key` is unset because the request has several `X-Weir-Key` headers.
     pub has_multiple_keys: bool,
@@ -216,7 +218,7 @@ pub(crate) struct CheckClient {
     pub consumer: Option<String>,
 }
 
-impl CheckClient {
+impl ClientIdentifiers {
     /// Returns the client's key for `rule`. If the rule counts by consumer, the key defaults to the consumer's name.
     pub(crate) fn key_for(&self, rule: &Rule) -> Option<&[u8]> {
         let consumer = self.consumer.as_deref();
@@ -225,14 +227,14 @@ impl CheckClient {
     }
 
     /// Returns the rule's `missing` policy, if the check has no key and `rule` counts by a header, cookie or consumer.
-    pub(crate) fn missing_policy(&self, rule: &Rule) -> Option<MissingPolicy> {
+    pub(crate) fn missing_key_policy(&self, rule: &Rule) -> Option<MissingKeyPolicy> {
         let is_optional = matches!(
             rule.count_by,
             CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer
         );
         (is_optional && self.key_for(rule).is_none()).then_some(match rule.missing {
             // Repeating a header must not evade the rule.
-            MissingPolicy::Skip if self.has_multiple_keys => MissingPolicy::Ip,
+            MissingKeyPolicy::Skip if self.has_multiple_keys => MissingKeyPolicy::Ip,
             missing => missing,
         })
     }
@@ -241,7 +243,7 @@ impl CheckClient {
     pub(crate) fn attributes(&self) -> Result<CheckAttributes<'_>, RequestError> {
         let address = self.ip.as_deref().map(str::parse).transpose();
         Ok(CheckAttributes {
-            address: address.map_err(|_| RequestError::InvalidIp)?,
+            client_ip: address.map_err(|_| RequestError::InvalidIp)?,
             consumer: self.consumer.as_deref(),
             ..CheckAttributes::default()
         })

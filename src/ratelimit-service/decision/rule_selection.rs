@@ -10,15 +10,16 @@ use std::ops::Range;
 
 use http::HeaderName;
 use weir_config::{
-    Config, DenyReason, OnMissingKey, RuleDefinition, RuleMatch, RuleSelector, SelectableRule, select,
+    Config, DenyReason, OnMissingKey, RuleDefinition, RuleMatch, RuleSelector, SelectableRule,
+    for_each_applicable_rule,
 };
 use weir_core::decide::{Networks, Rules};
-use weir_core::{CountBy, IpPrefixes, MissingPolicy, RequestHits, Rule, RuleScope, Selector};
+use weir_core::{CountBy, IpPrefixes, MissingKeyPolicy, RequestCostSources, Rule, RuleScope, Selector};
 
 /// The attributes of a check that selectors match. `None` means unknown, and an empty value means absent.
 #[derive(Default)]
 pub(crate) struct CheckAttributes<'c> {
-    pub(crate) address: Option<IpAddr>,
+    pub(crate) client_ip: Option<IpAddr>,
     pub(crate) consumer: Option<&'c str>,
     pub(crate) header: Option<(&'c HeaderName, &'c [u8])>,
     pub(crate) path: Option<&'c str>,
@@ -28,13 +29,13 @@ pub(crate) struct CheckAttributes<'c> {
 
 /// The selector lists of all rules, compiled so that the time of a check does not depend on their length.
 pub(crate) struct RuleMatcher {
-    global_lists: Tier,
-    unconditional: Tier,
+    global_exempt_and_deny: Tier,
+    catch_all_tier: Tier,
     /// All rules and tiers. The tiers of each rule precede it, and rules with the same `one_of` are adjacent.
     tiers: Vec<Tier>,
     /// For each rule or tier name, its index in `tiers` and the index range of its alternatives.
-    by_name: HashMap<String, (usize, Range<usize>)>,
-    groups: HashMap<String, Vec<String>>,
+    tier_indices_by_name: HashMap<String, (usize, Range<usize>)>,
+    groups_by_consumer: HashMap<String, Vec<String>>,
 }
 
 /// The reason for a rejection, and the rejecting tier (`None` for `limits.deny`).
@@ -44,9 +45,9 @@ type Rejection<'t> = (DenyReason, Option<&'t Tier>);
 #[derive(Clone, Copy)]
 pub(crate) struct TierSet<'s> {
     /// The rule or tier that the caller named.
-    requested: &'s Tier,
+    requested_tier: &'s Tier,
     /// All members of the set, in order of precedence.
-    all: &'s [Tier],
+    candidate_tiers: &'s [Tier],
 }
 
 /// A rule or one of its tiers.
@@ -59,28 +60,28 @@ pub(crate) struct Tier {
     parent_rule: String,
     scope: RuleScope,
     /// The settings that turn the key of a check into a counter key.
-    key_settings: (CountBy, MissingPolicy, IpPrefixes),
+    key_settings: (CountBy, MissingKeyPolicy, IpPrefixes),
     /// The `for` selectors of the rule; `tier_selectors` has those of the tier.
     rule_selectors: SelectorList,
     tier_selectors: SelectorList,
-    exempt: SelectorList,
-    deny: SelectorList,
+    exempt_selectors: SelectorList,
+    deny_selectors: SelectorList,
 }
 
 struct SelectorList {
     setting_name: &'static str,
     networks: Option<Networks>,
-    values: Vec<(Attribute, HashSet<Vec<u8>>)>,
+    values_by_attribute: Vec<(SelectorAttribute, HashSet<Vec<u8>>)>,
 }
 
 #[derive(PartialEq, Eq, Hash)]
-enum Attribute {
+enum SelectorAttribute {
     Consumer,
-    Group,
+    ConsumerGroup,
     Header(HeaderName),
     Path,
     /// An attribute that checks never have, such as a claim.
-    Other(&'static str),
+    Unavailable(&'static str),
 }
 
 impl RuleMatcher {
@@ -113,52 +114,53 @@ impl RuleMatcher {
         };
         let members = config.consumers.iter().filter(|it| !it.groups.is_empty());
         Self {
-            global_lists: Tier::new(&global.into(), 0, prefixes, ["limits.exempt", "limits.deny"]),
-            unconditional: Tier::new(&Rule::new("", []).into(), 0, prefixes, [""; 2]),
+            global_exempt_and_deny: Tier::new(&global.into(), 0, prefixes, ["limits.exempt", "limits.deny"]),
+            catch_all_tier: Tier::new(&Rule::new("", []).into(), 0, prefixes, [""; 2]),
             tiers,
-            by_name,
-            groups: members.map(|it| (it.name.clone(), it.groups.clone())).collect(),
+            tier_indices_by_name: by_name,
+            groups_by_consumer: members.map(|it| (it.name.clone(), it.groups.clone())).collect(),
         }
     }
 
     /// Returns the rule called `name` with its tiers and its `one_of` group, or only the tier of that name.
     pub(crate) fn tiers(&self, name: &str) -> Option<TierSet<'_>> {
-        let (at, all) = self.by_name.get(name)?;
+        let (at, all) = self.tier_indices_by_name.get(name)?;
         Some(TierSet {
-            requested: self.tiers.get(*at)?,
-            all: self.tiers.get(all.clone())?,
+            requested_tier: self.tiers.get(*at)?,
+            candidate_tiers: self.tiers.get(all.clone())?,
         })
     }
 
     /// Returns a single tier without selectors, for a limit that the request supplies.
-    pub(crate) fn unconditional(&self) -> TierSet<'_> {
+    pub(crate) fn catch_all_tier(&self) -> TierSet<'_> {
         TierSet {
-            requested: &self.unconditional,
-            all: std::slice::from_ref(&self.unconditional),
+            requested_tier: &self.catch_all_tier,
+            candidate_tiers: std::slice::from_ref(&self.catch_all_tier),
         }
     }
 
     /// Returns the member of `tiers` that applies, if any. The key is `None` for a shadow rule that would reject the check.
     ///
     /// # Errors
-    /// The check is rejected, as described for [`select`].
-    pub(crate) fn select<'t, K: Copy>(
+    /// The check is rejected, as described for [`for_each_applicable_rule`].
+    pub(crate) fn select_tier<'t, K: Copy>(
         &self,
         tiers: TierSet<'t>,
         attrs: &CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
     ) -> Result<Option<(&'t Tier, Option<K>)>, Rejection<'t>> {
-        let (named, tiers) = (tiers.requested, tiers.all);
+        let (named, tiers) = (tiers.requested_tier, tiers.candidate_tiers);
         let lists = |tier: &Tier| {
             // A tier that the caller names applies regardless of its own selectors.
             let tier_for = (tiers.len() > 1).then_some((&tier.tier_selectors, false));
             let only = [(&tier.rule_selectors, tier.parent_rule == named.parent_rule)];
             let only = only.into_iter().chain(tier_for);
-            let only = only.filter(|(list, _)| list.networks.is_some() || !list.values.is_empty());
+            let only =
+                only.filter(|(list, _)| list.networks.is_some() || !list.values_by_attribute.is_empty());
             RuleMatch::evaluate(
                 only,
-                (&tier.exempt, false),
-                (&tier.deny, false),
+                (&tier.exempt_selectors, false),
+                (&tier.deny_selectors, false),
                 |(list, if_unknown)| self.is_match(list, attrs).or(Some(if_unknown)),
             )
         };
@@ -177,8 +179,8 @@ impl RuleMatcher {
             }
         };
         let mut selected = None;
-        let global = lists(&self.global_lists);
-        select(
+        let global = lists(&self.global_exempt_and_deny);
+        for_each_applicable_rule(
             global,
             tiers,
             matches,
@@ -191,29 +193,29 @@ impl RuleMatcher {
     /// Returns whether `list` matches the check; `None` if that depends on an unknown attribute.
     fn is_match(&self, list: &SelectorList, attrs: &CheckAttributes<'_>) -> Option<bool> {
         let by_address = |networks: &Networks| {
-            let address = attrs.address.ok_or("`ip`");
+            let address = attrs.client_ip.ok_or("`ip`");
             address.map(|it| networks.contains(it.to_canonical()))
         };
-        let by_value = |(attribute, values): &(Attribute, HashSet<Vec<u8>>)| {
+        let by_value = |(attribute, values): &(SelectorAttribute, HashSet<Vec<u8>>)| {
             let has = |text: &str| values.contains(text.as_bytes());
             match attribute {
-                Attribute::Consumer => attrs.consumer.map(has).ok_or("`consumer`"),
-                Attribute::Group => {
-                    let groups = self.groups.get(attrs.consumer.ok_or("`consumer`")?);
+                SelectorAttribute::Consumer => attrs.consumer.map(has).ok_or("`consumer`"),
+                SelectorAttribute::ConsumerGroup => {
+                    let groups = self.groups_by_consumer.get(attrs.consumer.ok_or("`consumer`")?);
                     Ok(groups.into_iter().flatten().any(|group| has(group)))
                 }
-                Attribute::Header(name) => {
+                SelectorAttribute::Header(name) => {
                     let header = attrs.header.filter(|(known, _)| *known == name);
                     let is_listed = header.map(|(_, value)| values.contains(value));
                     is_listed.ok_or("a request header")
                 }
-                Attribute::Path => attrs.path.map(has).ok_or("the path"),
-                Attribute::Other(name) => Err(*name),
+                SelectorAttribute::Path => attrs.path.map(has).ok_or("the path"),
+                SelectorAttribute::Unavailable(name) => Err(*name),
             }
         };
         let mut unknown = None;
         let by_network = list.networks.iter().map(by_address);
-        for found in by_network.chain(list.values.iter().map(by_value)) {
+        for found in by_network.chain(list.values_by_attribute.iter().map(by_value)) {
             if found == Ok(true) {
                 return Some(true);
             }
@@ -249,15 +251,16 @@ impl Tier {
         };
         Self {
             rule_index,
-            has_variable_cost: rule.options.hits != RequestHits::default() || !rule.hits_by_route.is_empty(),
+            has_variable_cost: rule.options.hits != RequestCostSources::default()
+                || !rule.cost_by_route.is_empty(),
             is_shadow: rule.options.shadow,
             parent_rule: rule.overrides.as_ref().unwrap_or(&rule.name).clone(),
             scope: rule.scope.clone(),
             key_settings: (rule.count_by.clone(), rule.missing, rule.prefixes(prefixes)),
             rule_selectors: SelectorList::new("for", rule_for),
             tier_selectors: SelectorList::new("overrides", tier_for),
-            exempt: SelectorList::new(exempt, &rule.exempt),
-            deny: SelectorList::new(deny, &rule.deny),
+            exempt_selectors: SelectorList::new(exempt, &rule.exempt_selectors),
+            deny_selectors: SelectorList::new(deny, &rule.deny_selectors),
         }
     }
 }
@@ -277,19 +280,25 @@ impl SelectorList {
         let (mut networks, mut values) = (Vec::new(), HashMap::<_, HashSet<_>>::new());
         for selector in selectors {
             let (attribute, value) = match selector {
-                RuleSelector::Basic(basic @ (Selector::Network(_) | Selector::Private)) => {
+                RuleSelector::RequestAttribute(basic @ (Selector::Network(_) | Selector::Private)) => {
                     networks.extend(basic.networks());
                     continue;
                 }
-                RuleSelector::Basic(Selector::Consumer(name)) => (Attribute::Consumer, name),
-                RuleSelector::Basic(Selector::Group(name)) => (Attribute::Group, name),
-                RuleSelector::Basic(Selector::Header(name, value)) => {
-                    (Attribute::Header(name.clone()), value)
+                RuleSelector::RequestAttribute(Selector::Consumer(name)) => {
+                    (SelectorAttribute::Consumer, name)
                 }
-                RuleSelector::Basic(Selector::Path(path)) => (Attribute::Path, path),
-                RuleSelector::Claim { value, .. } => (Attribute::Other("a claim"), value),
-                RuleSelector::ClientCert(name) => (Attribute::Other("a client certificate"), name),
-                RuleSelector::Model(name) => (Attribute::Other("the model"), name),
+                RuleSelector::RequestAttribute(Selector::Group(name)) => {
+                    (SelectorAttribute::ConsumerGroup, name)
+                }
+                RuleSelector::RequestAttribute(Selector::Header(name, value)) => {
+                    (SelectorAttribute::Header(name.clone()), value)
+                }
+                RuleSelector::RequestAttribute(Selector::Path(path)) => (SelectorAttribute::Path, path),
+                RuleSelector::Claim { value, .. } => (SelectorAttribute::Unavailable("a claim"), value),
+                RuleSelector::ClientCert(name) => {
+                    (SelectorAttribute::Unavailable("a client certificate"), name)
+                }
+                RuleSelector::LlmModel(name) => (SelectorAttribute::Unavailable("the model"), name),
             };
             let known = values.entry(attribute).or_default();
             known.insert(value.clone().into_bytes());
@@ -297,7 +306,7 @@ impl SelectorList {
         Self {
             setting_name: key,
             networks: (!networks.is_empty()).then(|| networks.into_iter().collect()),
-            values: values.into_iter().collect(),
+            values_by_attribute: values.into_iter().collect(),
         }
     }
 }

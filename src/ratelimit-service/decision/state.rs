@@ -12,10 +12,10 @@ use weir_core::{HeaderSettings, IdentityHasher, IpPrefixes, Period, SyncMode};
 use weir_node::admission::GossipWaker;
 use weir_node::{Decider, RuleCounters};
 
-use super::limit_names::LimitNames;
+use super::limit_names::LimitNamesInUse;
 use super::rule_selection::RuleMatcher;
 use crate::descriptors::matcher::DescriptorMatcher;
-use crate::descriptors::tree::Tree;
+use crate::descriptors::tree::DescriptorTree;
 use crate::envoy_stats::EnvoyStats;
 use crate::metrics::RatelimitMetrics;
 use crate::protocol::unit::Unit;
@@ -27,13 +27,13 @@ pub(crate) const METRICS_SHARD: usize = 0;
 /// The rules and settings of one configuration generation.
 pub(crate) struct ActiveConfig {
     /// The configured descriptors; `None` until `weir ratelimit` has a valid configuration.
-    descriptors: Option<DescriptorMatcher>,
+    descriptor_matcher: Option<DescriptorMatcher>,
     pub(super) rules: Rules,
     pub(crate) counters: RuleCounters,
     pub(crate) rule_matcher: RuleMatcher,
-    /// The name of a configured selector list that cannot apply to descriptors ([`Config::lists_ignored_by_descriptors`]).
+    /// The name of a configured selector list that cannot apply to descriptors ([`Config::selector_lists_ignored_by_descriptors`]).
     ignored_selector_list: Option<&'static str>,
-    request_limit_rules: Vec<(Period, usize)>,
+    limit_override_rules: Vec<(Period, usize)>,
     header_names: Arc<HeaderNames>,
     header_settings: HeaderSettings,
     pub(crate) ip_prefixes: IpPrefixes,
@@ -42,22 +42,22 @@ pub(crate) struct ActiveConfig {
 
 impl ActiveConfig {
     /// Builds the generation for `config`, whose rules must already be loaded in the limiter.
-    fn new(config: &Config, decider: &Decider, standalone: Option<&StandaloneInputs>) -> Self {
+    fn new(config: &Config, decider: &Decider, standalone: Option<&StandaloneEvaluatorInputs>) -> Self {
         let limiter = decider.limiter();
         let rules = limiter.rules();
         let tree = match standalone {
-            Some(standalone) => standalone.tree.load_full(),
-            None => Some(Arc::new(Tree::from_config(&config.ratelimit.domains))),
+            Some(standalone) => standalone.descriptor_tree.load_full(),
+            None => Some(Arc::new(DescriptorTree::from_config(&config.ratelimit.domains))),
         };
         let hidden = rules.iter();
         let hidden = hidden.filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
         let request_rules =
             hidden.filter_map(|(rule_index, rule)| Some((rule.windows.first()?.period, rule_index)));
         Self {
-            request_limit_rules: request_rules.collect(),
+            limit_override_rules: request_rules.collect(),
             rule_matcher: RuleMatcher::new(config, &rules),
-            ignored_selector_list: config.lists_ignored_by_descriptors().next(),
-            descriptors: tree.map(|tree| DescriptorMatcher::new(tree, &rules)),
+            ignored_selector_list: config.selector_lists_ignored_by_descriptors().next(),
+            descriptor_matcher: tree.map(|tree| DescriptorMatcher::new(tree, &rules)),
             rules,
             counters: decider.rule_counters(),
             header_names: limiter.header_names(),
@@ -67,8 +67,10 @@ impl ActiveConfig {
         }
     }
 
-    pub(crate) fn descriptors(&self) -> Result<&DescriptorMatcher, RequestError> {
-        self.descriptors.as_ref().ok_or(RequestError::NoConfiguration)
+    pub(crate) fn descriptor_matcher(&self) -> Result<&DescriptorMatcher, RequestError> {
+        self.descriptor_matcher
+            .as_ref()
+            .ok_or(RequestError::NoConfiguration)
     }
 
     /// Returns whether the rule at `rule_index` can enforce a request-supplied limit per `unit`.
@@ -81,7 +83,7 @@ impl ActiveConfig {
 
     /// Returns the index of the internal rule that counts request-supplied limits per `period`.
     pub(crate) fn request_limit_rule(&self, period: Period) -> Option<usize> {
-        let mut rules = self.request_limit_rules.iter();
+        let mut rules = self.limit_override_rules.iter();
         rules.find_map(|(known, rule_index)| (*known == period).then_some(*rule_index))
     }
 }
@@ -94,9 +96,9 @@ pub(crate) struct Evaluator {
     pub(crate) metrics: Arc<RatelimitMetrics>,
     /// The total number of descriptors counted in Envoy's calls.
     pub(super) descriptors_counted: AtomicU64,
-    pub(super) limit_names: LimitNames,
+    pub(super) limit_names: LimitNamesInUse,
     /// The state that only `weir ratelimit` has; `None` in `weir run`.
-    pub(super) standalone: Option<StandaloneInputs>,
+    pub(super) standalone_inputs: Option<StandaloneEvaluatorInputs>,
 }
 
 impl Evaluator {
@@ -104,7 +106,7 @@ impl Evaluator {
         limiter: Arc<Limiter>,
         on_due: GossipWaker,
         config: &Config,
-        standalone: Option<StandaloneInputs>,
+        standalone: Option<StandaloneEvaluatorInputs>,
     ) -> Self {
         let inputs = standalone.as_ref();
         let metrics = inputs.map_or_else(Arc::default, |inputs| Arc::clone(&inputs.metrics));
@@ -114,25 +116,25 @@ impl Evaluator {
             config: ArcSwap::from_pointee(ActiveConfig::new(config, &decider, standalone.as_ref())),
             metrics,
             descriptors_counted: AtomicU64::new(0),
-            limit_names: LimitNames::default(),
+            limit_names: LimitNamesInUse::default(),
             hasher: IdentityHasher::new(config.identity_key()),
             decider,
-            standalone,
+            standalone_inputs: standalone,
         };
-        evaluator.report_envoy_use(config);
+        evaluator.update_serves_envoy_metric(config);
         evaluator
     }
 
     /// Activates `config`, whose rules must already be loaded in the limiter.
     pub(crate) fn reload(&self, config: &Config) {
-        self.report_envoy_use(config);
-        let active = ActiveConfig::new(config, &self.decider, self.standalone.as_ref());
+        self.update_serves_envoy_metric(config);
+        let active = ActiveConfig::new(config, &self.decider, self.standalone_inputs.as_ref());
         self.config.store(Arc::new(active));
     }
 
     /// Records in the metrics whether any limit of `config` can apply to Envoy's calls.
-    fn report_envoy_use(&self, config: &Config) {
-        let serves_envoy = self.standalone.is_some() || !config.ratelimit.domains.is_empty();
+    fn update_serves_envoy_metric(&self, config: &Config) {
+        let serves_envoy = self.standalone_inputs.is_some() || !config.ratelimit.domains.is_empty();
         self.metrics.set_serves_envoy(serves_envoy);
     }
 
@@ -140,8 +142,8 @@ impl Evaluator {
         self.config.load_full()
     }
 
-    pub(crate) fn tree(&self) -> Option<Arc<Tree>> {
-        Some(Arc::clone(&self.config.load().descriptors.as_ref()?.tree))
+    pub(crate) fn descriptor_tree(&self) -> Option<Arc<DescriptorTree>> {
+        Some(Arc::clone(&self.config.load().descriptor_matcher.as_ref()?.tree))
     }
 
     pub(crate) fn limiter(&self) -> &Arc<Limiter> {
@@ -149,16 +151,17 @@ impl Evaluator {
     }
 
     /// Reports a problem if a configured selector list cannot apply to a call with descriptors.
-    pub(crate) fn report_ignored_list(&self, active: &ActiveConfig) {
+    pub(crate) fn report_ignored_selector_list(&self, active: &ActiveConfig) {
         if let Some(list) = active.ignored_selector_list {
-            self.metrics.incomplete(|| format!("`{list}` to descriptors"));
+            self.metrics
+                .incomplete_checks(|| format!("`{list}` to descriptors"));
         }
     }
 }
 
 impl ActiveConfig {
     /// Returns the rate limit headers of all enforced limits.
-    pub(crate) fn headers(&self, mut decision: Decision, peeked: Decision) -> HeaderMap {
+    pub(crate) fn rate_limit_headers(&self, mut decision: Decision, peeked: Decision) -> HeaderMap {
         let mut map = HeaderMap::new();
         if let (Outcome::Admitted, Outcome::Denied { window }) = (decision.outcome, peeked.outcome) {
             let window = decision.windows.len() + window;
@@ -176,18 +179,18 @@ impl ActiveConfig {
 pub(crate) struct ResponseOptions {
     pub(crate) shadow_mode: bool,
     pub(crate) quota_mode: bool,
-    pub(crate) dynamic_metadata: bool,
+    pub(crate) emits_dynamic_metadata: bool,
     /// While one descriptor is over its limit, the others of the call are not counted.
     pub(crate) stop_increment_over_limit: bool,
     /// The names of the headers for the limit, the remaining hits and the reset.
-    pub(crate) header_names: Option<[String; 3]>,
+    pub(crate) rate_limit_header_names: Option<[String; 3]>,
 }
 
 /// The parts of `weir ratelimit` that decisions use.
-pub(crate) struct StandaloneInputs {
+pub(crate) struct StandaloneEvaluatorInputs {
     pub(crate) options: ResponseOptions,
     pub(crate) metrics: Arc<RatelimitMetrics>,
     pub(crate) stats: Arc<EnvoyStats>,
     /// The latest valid configuration.
-    pub(crate) tree: Arc<ArcSwapOption<Tree>>,
+    pub(crate) descriptor_tree: Arc<ArcSwapOption<DescriptorTree>>,
 }

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use weir_core::decide::Rules;
 use weir_core::{CountBy, Period};
 
-use super::tree::{ConfiguredLimit, Entry, LimitPolicy, NodeId, Tree};
+use super::tree::{ConfiguredLimit, DescriptorTree, Entry, LimitPolicy, NodeId};
 
 /// Matches request descriptors against the configured descriptors of all domains.
 #[derive(Debug)]
 pub(crate) struct DescriptorMatcher {
-    pub(crate) tree: Arc<Tree>,
+    pub(crate) tree: Arc<DescriptorTree>,
     /// The limiter's index for each rule of the tree.
     rule_indices: Vec<Option<usize>>,
 }
 
 /// The configured descriptor that matches a descriptor of a request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Match<'t> {
+pub(crate) struct DescriptorMatch<'t> {
     pub(crate) node: NodeId,
     pub(crate) policy: &'t LimitPolicy,
     pub(crate) limit: ResolvedLimit,
@@ -31,7 +31,7 @@ pub(crate) struct MatchedLimit {
     /// The name of the limit, as reported to callers.
     pub(crate) name: String,
     /// Whether the limit is in shadow mode, and so never denies.
-    pub(crate) shadow: bool,
+    pub(crate) is_shadow: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,12 +40,12 @@ pub(crate) enum ResolvedLimit {
     /// A limit of zero requests per period.
     Zero(Period),
     /// The index of the limiter rule that counts the descriptor.
-    Rule(usize),
+    RuleIndex(usize),
 }
 
 impl DescriptorMatcher {
     /// Maps the rules of `tree` to their indices in the active `rules`.
-    pub(crate) fn new(tree: Arc<Tree>, rules: &Rules) -> Self {
+    pub(crate) fn new(tree: Arc<DescriptorTree>, rules: &Rules) -> Self {
         let counting = rules
             .iter()
             .filter(|(_, rule)| rule.count_by == CountBy::Descriptor);
@@ -63,33 +63,33 @@ impl DescriptorMatcher {
     }
 
     /// Returns the limit of a descriptor; `None` if it has none.
-    pub(crate) fn find(&self, domain: Option<NodeId>, entries: &[Entry]) -> Option<Match<'_>> {
-        let (node, policy) = self.tree.find(domain?, entries)?;
+    pub(crate) fn find(&self, domain: Option<NodeId>, entries: &[Entry]) -> Option<DescriptorMatch<'_>> {
+        let (node, policy) = self.tree.find_limit(domain?, entries)?;
         let limit = match policy.limit {
             ConfiguredLimit::Unlimited => ResolvedLimit::Unlimited,
             ConfiguredLimit::Zero(period) => ResolvedLimit::Zero(period),
-            ConfiguredLimit::Rule(index) => ResolvedLimit::Rule((*self.rule_indices.get(index)?)?),
+            ConfiguredLimit::RuleIndex(index) => ResolvedLimit::RuleIndex((*self.rule_indices.get(index)?)?),
         };
-        Some(Match { node, policy, limit })
+        Some(DescriptorMatch { node, policy, limit })
     }
 }
 
-impl Match<'_> {
+impl DescriptorMatch<'_> {
     pub(crate) fn to_limit(self) -> MatchedLimit {
         MatchedLimit {
             limit: self.limit,
             name: self.policy.name.clone(),
-            shadow: self.policy.shadow_mode,
+            is_shadow: self.policy.shadow_mode,
         }
     }
 }
 
 /// Removes the limits that another limit of the same request `replaces`.
-pub(crate) fn drop_replaced(matches: &mut [Option<Match<'_>>]) {
+pub(crate) fn drop_replaced_limits(matches: &mut [Option<DescriptorMatch<'_>>]) {
     let replaced: HashSet<_> = matches
         .iter()
         .flatten()
-        .flat_map(|found| &found.policy.replaces)
+        .flat_map(|found| &found.policy.replaced_limit_names)
         .collect();
     for found in matches.iter_mut().filter(|_| !replaced.is_empty()) {
         found.take_if(|found| {

@@ -20,13 +20,13 @@ pub(crate) type Entry = (String, String);
 
 /// The descriptors of all domains.
 #[derive(Debug, Default)]
-pub struct Tree {
+pub struct DescriptorTree {
     domains: HashMap<String, NodeId>,
     nodes: Vec<Node>,
     rules: Vec<Rule>,
 }
 
-/// A domain or descriptor in a [`Tree`].
+/// A domain or descriptor in a [`DescriptorTree`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NodeId(usize);
 
@@ -46,7 +46,7 @@ pub(crate) struct LimitPolicy {
     pub(crate) limit: ConfiguredLimit,
     /// The name that callers see, and that `replaces` refers to.
     pub(crate) name: String,
-    pub(crate) replaces: Vec<String>,
+    pub(crate) replaced_limit_names: Vec<String>,
     pub(crate) shadow_mode: bool,
     pub(crate) quota_mode: bool,
     pub(crate) detailed_metric: bool,
@@ -59,8 +59,8 @@ pub(crate) enum ConfiguredLimit {
     Unlimited,
     /// Zero requests per period.
     Zero(Period),
-    /// An index into [`Tree::rules`].
-    Rule(usize),
+    /// An index into [`DescriptorTree::rules`].
+    RuleIndex(usize),
 }
 
 #[derive(Debug)]
@@ -68,15 +68,15 @@ struct Node {
     parent: Option<NodeId>,
     descriptor: Descriptor,
     /// Whether this descriptor or an ancestor has `share_threshold`.
-    shares_threshold: bool,
-    children: HashMap<String, ValueIndex>,
-    patterns: Vec<(Wildcard, NodeId)>,
+    has_or_inherits_share_threshold: bool,
+    children_by_key: HashMap<String, ChildrenByValue>,
+    wildcard_children: Vec<(Wildcard, NodeId)>,
 }
 
 /// The children of a node that have the same key, indexed by value.
 #[derive(Debug, Default)]
-struct ValueIndex {
-    exact: HashMap<String, NodeId>,
+struct ChildrenByValue {
+    by_exact_value: HashMap<String, NodeId>,
     any_value: Option<NodeId>,
 }
 
@@ -92,9 +92,9 @@ enum Wildcard {
 
 /// The error for a descriptor whose key and value equal those of a sibling.
 #[derive(Debug)]
-pub(crate) struct DuplicateError;
+pub(crate) struct DuplicateDescriptorError;
 
-impl Tree {
+impl DescriptorTree {
     /// Builds the tree of a Weir configuration, which has been validated.
     pub(crate) fn from_config(domains: &[DomainConfig]) -> Self {
         let mut tree = Self::default();
@@ -104,7 +104,7 @@ impl Tree {
             while let Some((parent, children)) = pending.pop() {
                 for child in children {
                     let descriptor = tree.convert_descriptor(child);
-                    let added = tree.add(parent, descriptor).ok();
+                    let added = tree.add_child(parent, descriptor).ok();
                     pending.extend(added.map(|id| (id, &child.descriptors)));
                 }
             }
@@ -127,7 +127,7 @@ impl Tree {
             policy: limit.map(|(amount, name)| LimitPolicy {
                 limit: amount,
                 name: name.clone().unwrap_or_default(),
-                replaces: config.options.replaces.clone(),
+                replaced_limit_names: config.options.replaces.clone(),
                 shadow_mode: config.shadow,
                 quota_mode: config.options.quota_mode,
                 ..LimitPolicy::default()
@@ -137,12 +137,12 @@ impl Tree {
 
     /// Returns the domain `name`, after adding it if it is new.
     pub(crate) fn add_domain(&mut self, name: &str) -> NodeId {
-        self.domain(name).unwrap_or_else(|| {
+        self.find_domain(name).unwrap_or_else(|| {
             let descriptor = Descriptor {
                 key: name.to_owned(),
                 ..Descriptor::default()
             };
-            let id = self.push(None, descriptor);
+            let id = self.push_node(None, descriptor);
             self.domains.insert(name.to_owned(), id);
             id
         })
@@ -150,33 +150,39 @@ impl Tree {
 
     pub(crate) fn add_rule(&mut self, rule: Rule) -> ConfiguredLimit {
         self.rules.push(rule);
-        ConfiguredLimit::Rule(self.rules.len() - 1)
+        ConfiguredLimit::RuleIndex(self.rules.len() - 1)
     }
 
     /// Adds `descriptor` as the last child of `parent`.
-    pub(crate) fn add(&mut self, parent: NodeId, descriptor: Descriptor) -> Result<NodeId, DuplicateError> {
+    pub(crate) fn add_child(
+        &mut self,
+        parent: NodeId,
+        descriptor: Descriptor,
+    ) -> Result<NodeId, DuplicateDescriptorError> {
         let id = NodeId(self.nodes.len());
         let node = &mut self.nodes[parent.0];
-        let values = node.children.entry(descriptor.key.clone()).or_default();
+        let values = node.children_by_key.entry(descriptor.key.clone()).or_default();
         match &descriptor.value {
             None if values.any_value.is_none() => values.any_value = Some(id),
             // A pattern is an exact value too: Envoy Gateway sends the `*` of a wildcard host name literally.
-            Some(value) if !values.exact.contains_key(value) => drop(values.exact.insert(value.clone(), id)),
-            _ => return Err(DuplicateError),
+            Some(value) if !values.by_exact_value.contains_key(value) => {
+                values.by_exact_value.insert(value.clone(), id);
+            }
+            _ => return Err(DuplicateDescriptorError),
         }
-        node.patterns
+        node.wildcard_children
             .extend(Wildcard::new(&descriptor).map(|wildcard| (wildcard, id)));
-        Ok(self.push(Some(parent), descriptor))
+        Ok(self.push_node(Some(parent), descriptor))
     }
 
-    fn push(&mut self, parent: Option<NodeId>, descriptor: Descriptor) -> NodeId {
+    fn push_node(&mut self, parent: Option<NodeId>, descriptor: Descriptor) -> NodeId {
         self.nodes.push(Node {
             parent,
-            shares_threshold: descriptor.share_threshold
-                || parent.is_some_and(|id| self.nodes[id.0].shares_threshold),
+            has_or_inherits_share_threshold: descriptor.share_threshold
+                || parent.is_some_and(|id| self.nodes[id.0].has_or_inherits_share_threshold),
             descriptor,
-            children: HashMap::new(),
-            patterns: Vec::new(),
+            children_by_key: HashMap::new(),
+            wildcard_children: Vec::new(),
         });
         NodeId(self.nodes.len() - 1)
     }
@@ -191,31 +197,31 @@ impl Tree {
         !self.domains.is_empty()
     }
 
-    pub(crate) fn domain(&self, name: &str) -> Option<NodeId> {
+    pub(crate) fn find_domain(&self, name: &str) -> Option<NodeId> {
         self.domains.get(name).copied()
     }
 
     /// Returns the descriptor whose limit applies to `entries`.
-    pub(crate) fn find(&self, domain: NodeId, entries: &[Entry]) -> Option<(NodeId, &LimitPolicy)> {
+    pub(crate) fn find_limit(&self, domain: NodeId, entries: &[Entry]) -> Option<(NodeId, &LimitPolicy)> {
         let mut entries = entries.iter();
-        let id = entries.try_fold(domain, |parent, entry| self.child(parent, entry))?;
+        let id = entries.try_fold(domain, |parent, entry| self.find_child(parent, entry))?;
         Some((id, self.nodes[id.0].descriptor.policy.as_ref()?))
     }
 
-    fn child(&self, parent: NodeId, (key, value): &Entry) -> Option<NodeId> {
+    fn find_child(&self, parent: NodeId, (key, value): &Entry) -> Option<NodeId> {
         let node = &self.nodes[parent.0];
-        let values = node.children.get(key);
+        let values = node.children_by_key.get(key);
         let by_pattern = || {
-            let mut patterns = node.patterns.iter();
+            let mut patterns = node.wildcard_children.iter();
             patterns.find_map(|(wildcard, id)| wildcard.matches(key, value).then_some(*id))
         };
-        let exact = values.and_then(|values| values.exact.get(value).copied());
+        let exact = values.and_then(|values| values.by_exact_value.get(value).copied());
         let found = exact.or_else(by_pattern);
         found.or(values.and_then(|values| values.any_value))
     }
 
     /// Returns the domain and the descriptors down to `id`.
-    pub(crate) fn path(&self, id: NodeId) -> Vec<&Descriptor> {
+    pub(crate) fn path_from_root(&self, id: NodeId) -> Vec<&Descriptor> {
         let upwards = std::iter::successors(Some(id), |id| self.nodes[id.0].parent);
         let mut path: Vec<_> = upwards.map(|id| &self.nodes[id.0].descriptor).collect();
         path.reverse();
@@ -224,11 +230,11 @@ impl Tree {
 
     /// Returns the entries that identify the counter of `entries`, which matched `id`. At a level with `share_threshold`, the
     /// pattern replaces the value.
-    pub(crate) fn counted_entries<'e>(&self, id: NodeId, entries: &'e [Entry]) -> Cow<'e, [Entry]> {
-        if !self.nodes[id.0].shares_threshold {
+    pub(crate) fn counter_key_entries<'e>(&self, id: NodeId, entries: &'e [Entry]) -> Cow<'e, [Entry]> {
+        if !self.nodes[id.0].has_or_inherits_share_threshold {
             return Cow::Borrowed(entries);
         }
-        let levels = entries.iter().zip(self.path(id).into_iter().skip(1));
+        let levels = entries.iter().zip(self.path_from_root(id).into_iter().skip(1));
         let counted = levels.map(|((key, value), descriptor)| match descriptor.share_threshold {
             true => (key.clone(), descriptor.value.clone().unwrap_or_default()),
             false => (key.clone(), value.clone()),

@@ -4,7 +4,7 @@
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
     prefix: String,
-    middle: Vec<String>,
+    middle_literals: Vec<String>,
     suffix: String,
 }
 
@@ -16,7 +16,7 @@ impl Pattern {
         let middle = middle.split('*').filter(|part| !part.is_empty());
         Some(Self {
             prefix: prefix.to_owned(),
-            middle: middle.map(str::to_owned).collect(),
+            middle_literals: middle.map(str::to_owned).collect(),
             suffix: suffix.to_owned(),
         })
     }
@@ -26,7 +26,7 @@ impl Pattern {
             .strip_prefix(&self.prefix)
             .and_then(|rest| rest.strip_suffix(&self.suffix));
         let rest = self
-            .middle
+            .middle_literals
             .iter()
             .fold(inner, |rest, part| Some(rest?.split_once(part)?.1));
         rest.is_some()

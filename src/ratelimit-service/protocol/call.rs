@@ -8,7 +8,7 @@ use super::messages::{RateLimitOverride, RateLimitResponse};
 use crate::descriptors::tree::Entry;
 
 /// A `RateLimitRequest`.
-pub(crate) struct Call {
+pub(crate) struct RateLimitCall {
     pub(crate) domain: String,
     pub(crate) descriptors: Vec<CallDescriptor>,
     /// The hits for descriptors that specify none; 0 means 1.
@@ -26,9 +26,9 @@ pub(crate) struct CallDescriptor {
 }
 
 /// A `RateLimitResponse`.
-pub(crate) struct Reply {
+pub(crate) struct RateLimitReply {
     pub(crate) response: RateLimitResponse,
-    pub(crate) metadata: Option<Map<String, Value>>,
+    pub(crate) dynamic_metadata: Option<Map<String, Value>>,
 }
 
 /// The longest that one of Envoy's calls waits for a lease. Envoy admits the request if the call takes 20 ms.

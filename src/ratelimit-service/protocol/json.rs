@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::call::{Call, CallDescriptor, Reply};
+use super::call::{CallDescriptor, RateLimitCall, RateLimitReply};
 use super::messages::{Code, DescriptorStatus, RateLimitOverride};
 use super::unit::Unit;
 
@@ -13,16 +13,16 @@ struct Request {
     domain: Option<String>,
     descriptors: Option<Vec<Descriptor>>,
     #[serde(alias = "hitsAddend")]
-    hits_addend: Option<Scalar>,
+    hits_addend: Option<NumberOrString>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Descriptor {
     entries: Option<Vec<Entry>>,
-    limit: Option<Override>,
+    limit: Option<LimitOverride>,
     #[serde(alias = "hitsAddend")]
-    hits_addend: Option<Scalar>,
+    hits_addend: Option<NumberOrString>,
     #[serde(alias = "isNegativeHits")]
     is_negative_hits: Option<bool>,
 }
@@ -36,25 +36,25 @@ struct Entry {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Override {
+struct LimitOverride {
     #[serde(alias = "requestsPerUnit")]
-    requests_per_unit: Option<Scalar>,
-    unit: Option<Scalar>,
+    requests_per_unit: Option<NumberOrString>,
+    unit: Option<NumberOrString>,
 }
 
 /// An integer, which may be quoted, or the name of an enum value.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a non-negative integer or a string")]
-enum Scalar {
+enum NumberOrString {
     Number(u64),
     Text(String),
 }
 
 /// Reads a `RateLimitRequest`.
-pub(crate) fn decode(body: &[u8]) -> Result<Call, String> {
+pub(crate) fn decode_call(body: &[u8]) -> Result<RateLimitCall, String> {
     let request: Request = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let descriptors = request.descriptors.into_iter().flatten();
-    Ok(Call {
+    Ok(RateLimitCall {
         domain: request.domain.unwrap_or_default(),
         descriptors: descriptors.map(parse_descriptor).collect::<Result<_, _>>()?,
         hits_addend: parse_number(request.hits_addend, "hitsAddend")?.unwrap_or_default(),
@@ -73,9 +73,9 @@ fn parse_descriptor(descriptor: Descriptor) -> Result<CallDescriptor, String> {
     })
 }
 
-fn parse_limit(limit: Override) -> Result<RateLimitOverride, String> {
+fn parse_limit(limit: LimitOverride) -> Result<RateLimitOverride, String> {
     let unit = match limit.unit {
-        Some(Scalar::Text(name)) => Unit::from_name(&name).ok_or("invalid `unit`")?.number(),
+        Some(NumberOrString::Text(name)) => Unit::from_name(&name).ok_or("invalid `unit`")?.proto_number(),
         other => parse_number(other, "unit")?.unwrap_or_default(),
     };
     let requests_per_unit = parse_number(limit.requests_per_unit, "requestsPerUnit")?.unwrap_or_default();
@@ -85,22 +85,25 @@ fn parse_limit(limit: Override) -> Result<RateLimitOverride, String> {
     })
 }
 
-fn parse_number<N: TryFrom<u64>>(scalar: Option<Scalar>, field: &str) -> Result<Option<N>, String> {
+fn parse_number<N: TryFrom<u64>>(scalar: Option<NumberOrString>, field: &str) -> Result<Option<N>, String> {
     let number = match scalar {
         None => return Ok(None),
-        Some(Scalar::Number(number)) => Some(number),
-        Some(Scalar::Text(text)) => text.parse().ok(),
+        Some(NumberOrString::Number(number)) => Some(number),
+        Some(NumberOrString::Text(text)) => text.parse().ok(),
     };
     let number = number.and_then(|number| N::try_from(number).ok());
     number.map(Some).ok_or_else(|| format!("invalid `{field}`"))
 }
 
 /// Writes a `RateLimitResponse`.
-pub(crate) fn encode(reply: Reply) -> Value {
-    let Reply { response, metadata } = reply;
+pub(crate) fn encode_reply(reply: RateLimitReply) -> Value {
+    let RateLimitReply {
+        response,
+        dynamic_metadata: metadata,
+    } = reply;
     let headers = response.response_headers_to_add.iter();
     let headers = headers.map(|header| json!({"key": header.key, "value": header.value}));
-    object([
+    object_without_defaults([
         ("overallCode", encode_code(response.overall_code())),
         ("statuses", response.statuses.iter().map(encode_status).collect()),
         ("responseHeadersToAdd", headers.collect()),
@@ -110,14 +113,14 @@ pub(crate) fn encode(reply: Reply) -> Value {
 
 fn encode_status(status: &DescriptorStatus) -> Value {
     let limit = status.current_limit.as_ref().map(|limit| {
-        object([
+        object_without_defaults([
             ("name", limit.name.as_str().into()),
             ("requestsPerUnit", limit.requests_per_unit.into()),
-            ("unit", Unit::from_number(limit.unit).map(Unit::name).into()),
+            ("unit", Unit::from_proto_number(limit.unit).map(Unit::name).into()),
         ])
     });
     let reset = status.duration_until_reset.map(|it| format!("{}s", it.seconds));
-    object([
+    object_without_defaults([
         ("code", encode_code(status.code())),
         ("currentLimit", limit.into()),
         ("limitRemaining", status.limit_remaining.into()),
@@ -133,7 +136,7 @@ fn encode_code(code: Code) -> Value {
 }
 
 /// Builds a JSON object without the fields that have their default value.
-fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
+fn object_without_defaults<const N: usize>(fields: [(&str, Value); N]) -> Value {
     let is_default = |value: &Value| value.is_null() || *value == 0 || *value == "" || *value == json!([]);
     let fields = fields.into_iter().filter(|(_, value)| !is_default(value));
     fields.collect()

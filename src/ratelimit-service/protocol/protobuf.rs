@@ -11,7 +11,7 @@ use serde_json::{Map, Value as Json};
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-use super::call::{Call, CallDescriptor, Reply};
+use super::call::{CallDescriptor, RateLimitCall, RateLimitReply};
 use super::messages::{RateLimitOverride, UInt64Value};
 use crate::validation::{DESCRIPTORS_MAX, RequestError};
 
@@ -22,7 +22,7 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const REQUEST_ENTRIES_MAX: usize = 1 << 20;
 /// The size above which a request's elements are counted before it is decoded, because an empty element takes 2 bytes on the
 /// wire and about 50 in memory.
-const UNCHECKED_BYTES_MAX: usize = 16 << 10;
+const ELEMENT_CHECK_THRESHOLD_BYTES: usize = 16 << 10;
 
 /// `envoy.service.ratelimit.v3.RateLimitRequest`.
 #[derive(Message)]
@@ -96,19 +96,19 @@ struct List {
 }
 
 /// Decodes a `RateLimitRequest`.
-pub(crate) fn decode_call(message: Bytes) -> Result<Call, Status> {
-    if message.len() > UNCHECKED_BYTES_MAX {
+pub(crate) fn decode_call(message: Bytes) -> Result<RateLimitCall, Status> {
+    if message.len() > ELEMENT_CHECK_THRESHOLD_BYTES {
         check_element_counts(&message)?;
     }
     let request: Request = decode(message)?;
-    let pair = |entry: Entry| (escape_utf8(entry.key), escape_utf8(entry.value));
+    let pair = |entry: Entry| (escape_invalid_utf8(entry.key), escape_invalid_utf8(entry.value));
     let descriptor = |descriptor: Descriptor| CallDescriptor {
         entries: descriptor.entries.into_iter().map(pair).collect(),
         limit: descriptor.limit,
         hits_addend: descriptor.hits_addend.map(|hits| hits.value),
         is_negative_hits: descriptor.is_negative_hits,
     };
-    Ok(Call {
+    Ok(RateLimitCall {
         domain: request.domain,
         descriptors: request.descriptors.into_iter().map(descriptor).collect(),
         hits_addend: request.hits_addend,
@@ -120,16 +120,17 @@ pub(crate) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> 
 }
 
 /// Escapes invalid UTF-8, so that different values keep different counters.
-fn escape_utf8(bytes: Vec<u8>) -> String {
+fn escape_invalid_utf8(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes).unwrap_or_else(|error| error.as_bytes().escape_ascii().to_string())
 }
 
 fn check_element_counts(request: &[u8]) -> Result<(), Status> {
-    let descriptors = elements(request, 2).count();
+    let descriptors = repeated_field_elements(request, 2).count();
     if descriptors > DESCRIPTORS_MAX {
         return Err(RequestError::TooManyDescriptors(descriptors).into());
     }
-    let entry_counts = elements(request, 2).map(|descriptor| elements(descriptor, 1).count());
+    let entry_counts =
+        repeated_field_elements(request, 2).map(|descriptor| repeated_field_elements(descriptor, 1).count());
     let entries: usize = entry_counts.sum();
     if entries > REQUEST_ENTRIES_MAX {
         let message =
@@ -140,7 +141,7 @@ fn check_element_counts(request: &[u8]) -> Result<(), Status> {
 }
 
 /// Returns the elements of the repeated message field `tag`, up to the first malformed field.
-fn elements(mut message: &[u8], tag: u32) -> impl Iterator<Item = &[u8]> {
+fn repeated_field_elements(mut message: &[u8], tag: u32) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         loop {
             let (found, wire_type) = encoding::decode_key(&mut message).ok()?;
@@ -154,11 +155,11 @@ fn elements(mut message: &[u8], tag: u32) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Encodes a `RateLimitResponse`.
-pub(crate) fn encode_reply(reply: &Reply) -> Bytes {
-    const DYNAMIC_METADATA: u32 = 6;
+pub(crate) fn encode_reply(reply: &RateLimitReply) -> Bytes {
+    const DYNAMIC_METADATA_TAG: u32 = 6;
     let mut bytes = reply.response.encode_to_vec();
-    if let Some(metadata) = &reply.metadata {
-        encoding::message::encode(DYNAMIC_METADATA, &Struct::from_json(metadata), &mut bytes);
+    if let Some(metadata) = &reply.dynamic_metadata {
+        encoding::message::encode(DYNAMIC_METADATA_TAG, &Struct::from_json(metadata), &mut bytes);
     }
     bytes.into()
 }
@@ -209,7 +210,7 @@ pub(crate) struct BytesCodec;
 
 /// Returns small buffer sizes. tonic allocates two buffers per call, of 8 KiB by default, and typical messages have a few
 /// hundred bytes.
-fn small_buffers() -> BufferSettings {
+fn small_buffer_settings() -> BufferSettings {
     BufferSettings::new(512, 32 << 10)
 }
 
@@ -238,7 +239,7 @@ impl Encoder for BytesCodec {
     }
 
     fn buffer_settings(&self) -> BufferSettings {
-        small_buffers()
+        small_buffer_settings()
     }
 }
 
@@ -251,6 +252,6 @@ impl Decoder for BytesCodec {
     }
 
     fn buffer_settings(&self) -> BufferSettings {
-        small_buffers()
+        small_buffer_settings()
     }
 }

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use weir_core::Period;
 
-const DAY: u64 = 86_400;
+const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Protobuf number, name and seconds of each unit, as in envoyproxy/ratelimit (src/utils/utilities.go).
 const UNITS: [Unit; 7] = [
     Unit(1, "SECOND", 1),
     Unit(2, "MINUTE", 60),
     Unit(3, "HOUR", 3_600),
-    Unit(4, "DAY", DAY),
-    Unit(5, "MONTH", 30 * DAY),
-    Unit(6, "YEAR", 365 * DAY),
-    Unit(7, "WEEK", 7 * DAY),
+    Unit(4, "DAY", SECONDS_PER_DAY),
+    Unit(5, "MONTH", 30 * SECONDS_PER_DAY),
+    Unit(6, "YEAR", 365 * SECONDS_PER_DAY),
+    Unit(7, "WEEK", 7 * SECONDS_PER_DAY),
 ];
 
 /// A unit of time.
@@ -22,7 +22,7 @@ const UNITS: [Unit; 7] = [
 pub(crate) struct Unit(i32, &'static str, u64);
 
 impl Unit {
-    pub(crate) fn from_number(number: i32) -> Option<Self> {
+    pub(crate) fn from_proto_number(number: i32) -> Option<Self> {
         UNITS.into_iter().find(|unit| unit.0 == number)
     }
 
@@ -38,7 +38,7 @@ impl Unit {
             .find(|unit| Duration::from_secs(unit.2) == period.nominal())
     }
 
-    pub(crate) fn number(self) -> i32 {
+    pub(crate) fn proto_number(self) -> i32 {
         self.0
     }
 

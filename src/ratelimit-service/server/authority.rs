@@ -24,10 +24,10 @@ const PADDED_FLAG: u8 = 0x08;
 const PRIORITY_FLAG: u8 = 0x20;
 
 /// The index of `:authority` in HPACK's static table.
-const AUTHORITY_INDEX: usize = 1;
+const HPACK_AUTHORITY_INDEX: usize = 1;
 /// The number of Huffman codes of each length in bits (RFC 7541, appendix B). The code is canonical, so this suffices
 /// to count the symbols of a string.
-const HUFFMAN_CODE_COUNTS: [u32; 31] = [
+const HUFFMAN_COUNTS_BY_LENGTH: [u32; 31] = [
     0, 0, 0, 0, 0, 10, 26, 32, 6, 0, 5, 3, 2, 6, 2, 3, 0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 4,
 ];
 
@@ -48,10 +48,10 @@ struct FrameFilter {
 #[derive(Clone, Copy, Default)]
 enum FilterState {
     #[default]
-    Preface,
+    AwaitingPreface,
     /// The next frame starts after this many bytes.
-    Frames(usize),
-    Http1,
+    BytesUntilNextFrame(usize),
+    Http1Passthrough,
 }
 
 impl AuthorityRewriter {
@@ -66,17 +66,21 @@ impl FrameFilter {
         self.input.extend_from_slice(bytes);
         while !self.input.is_empty() {
             self.state = match self.state {
-                FilterState::Preface if self.input.starts_with(PREFACE) => FilterState::Frames(PREFACE.len()),
-                FilterState::Preface if PREFACE.starts_with(&self.input) => return,
-                FilterState::Preface | FilterState::Http1 => {
-                    self.pass_through(usize::MAX);
-                    FilterState::Http1
+                FilterState::AwaitingPreface if self.input.starts_with(PREFACE) => {
+                    FilterState::BytesUntilNextFrame(PREFACE.len())
                 }
-                FilterState::Frames(0) => match self.start_frame() {
-                    Some(rest) => FilterState::Frames(rest),
+                FilterState::AwaitingPreface if PREFACE.starts_with(&self.input) => return,
+                FilterState::AwaitingPreface | FilterState::Http1Passthrough => {
+                    self.pass_through(usize::MAX);
+                    FilterState::Http1Passthrough
+                }
+                FilterState::BytesUntilNextFrame(0) => match self.process_frame_start() {
+                    Some(rest) => FilterState::BytesUntilNextFrame(rest),
                     None => return,
                 },
-                FilterState::Frames(rest) => FilterState::Frames(rest - self.pass_through(rest)),
+                FilterState::BytesUntilNextFrame(rest) => {
+                    FilterState::BytesUntilNextFrame(rest - self.pass_through(rest))
+                }
             };
         }
     }
@@ -90,7 +94,7 @@ impl FrameFilter {
 
     /// Starts the next frame and rewrites its authority, if any. Returns the number of its bytes that remain to be passed on
     /// unchanged, or `None` if more input is needed.
-    fn start_frame(&mut self) -> Option<usize> {
+    fn process_frame_start(&mut self) -> Option<usize> {
         let &[high, middle, low, kind, flags, ..] = self.input.first_chunk::<FRAME_HEAD_BYTES>()?;
         let length = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
         let end = FRAME_HEAD_BYTES + length;
@@ -142,8 +146,8 @@ impl<'a> HeaderBlock<'a> {
             if !is_literal {
                 continue;
             }
-            let is_authority =
-                index == AUTHORITY_INDEX || (index == 0 && self.read_string()? == (false, b":authority"));
+            let is_authority = index == HPACK_AUTHORITY_INDEX
+                || (index == 0 && self.read_string()? == (false, b":authority"));
             let start = self.offset;
             let (is_huffman, text) = self.read_string()?;
             if is_authority {
@@ -194,7 +198,7 @@ fn count_symbols(huffman: &[u8]) -> usize {
     let (mut symbols, mut length, mut rank) = (0, 0, 0);
     for bit in bits {
         (length, rank) = (length + 1, 2 * rank + bit);
-        match rank.checked_sub(HUFFMAN_CODE_COUNTS[length]) {
+        match rank.checked_sub(HUFFMAN_COUNTS_BY_LENGTH[length]) {
             Some(beyond) => rank = beyond,
             None => (symbols, length, rank) = (symbols + 1, 0, 0),
         }
@@ -276,7 +280,7 @@ mod tests {
 
     use super::*;
 
-    fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
+    fn encode_frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
         [
             &payload.len().to_be_bytes()[5..],
             &[kind, flags, 0, 0, 0, 1],
@@ -285,7 +289,7 @@ mod tests {
         .concat()
     }
 
-    fn filtered(bytes: &[u8], chunk: usize) -> Vec<u8> {
+    fn filter_in_chunks(bytes: &[u8], chunk: usize) -> Vec<u8> {
         let mut filter = FrameFilter::default();
         bytes.chunks(chunk).for_each(|chunk| filter.push(chunk));
         filter.output.to_vec()
@@ -319,28 +323,28 @@ mod tests {
             let connection = |block| {
                 [
                     PREFACE,
-                    &frame(0, 0, before),
-                    &frame(HEADERS_FRAME, flags, block).repeat(2),
+                    &encode_frame(0, 0, before),
+                    &encode_frame(HEADERS_FRAME, flags, block).repeat(2),
                 ]
                 .concat()
             };
             for chunk in [1, 7, 1_000] {
                 assert_eq!(
-                    filtered(&connection(before), chunk),
+                    filter_in_chunks(&connection(before), chunk),
                     connection(after),
                     "{before:?}"
                 );
             }
         }
         let http1 = b"POST /v1/check HTTP/1.1\r\nHost: a|b\r\n\r\n";
-        assert_eq!(filtered(http1, 1), http1);
+        assert_eq!(filter_in_chunks(http1, 1), http1);
     }
 
     #[test]
     fn the_huffman_code_is_complete() {
-        assert_eq!(HUFFMAN_CODE_COUNTS.iter().sum::<u32>(), 257);
+        assert_eq!(HUFFMAN_COUNTS_BY_LENGTH.iter().sum::<u32>(), 257);
         assert_eq!(
-            HUFFMAN_CODE_COUNTS
+            HUFFMAN_COUNTS_BY_LENGTH
                 .iter()
                 .fold(0, |leaves, codes| 2 * leaves + codes),
             1 << 30
@@ -350,9 +354,9 @@ mod tests {
     proptest! {
         #[test]
         fn any_header_block_stays_one_whole_frame(flags: u8, block in prop::collection::vec(any::<u8>(), 0..64)) {
-            let output = filtered(&[PREFACE, &frame(HEADERS_FRAME, flags, &block)].concat(), 5);
+            let output = filter_in_chunks(&[PREFACE, &encode_frame(HEADERS_FRAME, flags, &block)].concat(), 5);
             let payload = &output[PREFACE.len() + FRAME_HEAD_BYTES..];
-            prop_assert_eq!(&output, &[PREFACE, &frame(HEADERS_FRAME, flags, payload)].concat());
+            prop_assert_eq!(&output, &[PREFACE, &encode_frame(HEADERS_FRAME, flags, payload)].concat());
         }
     }
 }

@@ -16,7 +16,7 @@ type SignatureResult = Result<HandshakeSignatureValid, Error>;
 pub(crate) struct ClientOrReplicaVerifier {
     pub(crate) verifier: Arc<dyn ClientCertVerifier>,
     pub(crate) client_name: Option<ServerName<'static>>,
-    pub(crate) server_cert: Option<CertificateDer<'static>>,
+    pub(crate) own_server_cert: Option<CertificateDer<'static>>,
 }
 
 impl ClientCertVerifier for ClientOrReplicaVerifier {
@@ -30,7 +30,7 @@ impl ClientCertVerifier for ClientOrReplicaVerifier {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.server_cert.as_deref() == Some(&**leaf) {
+        if self.own_server_cert.as_deref() == Some(&**leaf) {
             return Ok(ClientCertVerified::assertion());
         }
         if let Some(name) = &self.client_name {

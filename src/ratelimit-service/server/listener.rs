@@ -24,7 +24,7 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tonic::body::Body;
-use weir_io::sockets::{EXHAUSTED_PAUSE, is_connection_error};
+use weir_io::sockets::{FD_EXHAUSTION_PAUSE, is_connection_error};
 
 use super::authority::AuthorityRewriter;
 use super::stream::Stream;
@@ -37,7 +37,7 @@ const CONNECTIONS_MAX: usize = 4096;
 /// The maximum number of concurrent calls on an HTTP/2 connection, which is a stream limit that hyper considers safe.
 const STREAMS_MAX: u32 = 1024;
 /// The maximum idle time between HTTP/1 requests. It exceeds nginx's 60 s, so that nginx closes first.
-const KEEP_ALIVE: Duration = Duration::from_secs(75);
+const HTTP1_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(75);
 /// The maximum time from a request's headers to its response.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time without a request after which a connection is closed, whatever its state.
@@ -51,12 +51,12 @@ pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const HEADERS_MAX: usize = 100;
 const HEAD_BYTES_MAX: usize = 32 << 10;
 
-type Handler =
+type RequestHandler =
     dyn Fn(Request<Incoming>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> + Send + Sync;
 
 /// The settings and handler of one listening address, shared by its threads.
 pub(crate) struct Server {
-    handler: Box<Handler>,
+    handler: Box<RequestHandler>,
     connection_permits: Arc<Semaphore>,
     /// The metrics in which open connections are counted, if any.
     pub(crate) metrics: Option<Arc<RatelimitMetrics>>,
@@ -108,7 +108,7 @@ impl Server {
                 let _entered = runtime.enter();
                 Listener::new(socket)?
             };
-            let accepting = accept(listener, Arc::clone(&server), stop.clone());
+            let accepting = accept_connections(listener, Arc::clone(&server), stop.clone());
             let thread = std::thread::Builder::new().name(format!("weir-{name}-{index}"));
             thread.spawn(move || runtime.block_on(accepting))
         };
@@ -132,7 +132,7 @@ impl Listener {
     }
 }
 
-async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiver<bool>) {
+async fn accept_connections(listener: Listener, server: Arc<Server>, mut stop: watch::Receiver<bool>) {
     let mut connections = JoinSet::new();
     let mut is_exhausted = false;
     loop {
@@ -146,7 +146,7 @@ async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiv
             (permit, accepted) = accepted => match accepted {
                 Ok(stream) => {
                     is_exhausted = false;
-                    let serving = serve(stream, Arc::clone(&server), stop.clone());
+                    let serving = serve_connection(stream, Arc::clone(&server), stop.clone());
                     connections.spawn(async move {
                         serving.await;
                         drop(permit);
@@ -158,7 +158,7 @@ async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiv
                     if !std::mem::replace(&mut is_exhausted, true) {
                         weir_telemetry::log::warn!(%error, "failed to accept rate limit service connections");
                     }
-                    tokio::time::sleep(EXHAUSTED_PAUSE).await;
+                    tokio::time::sleep(FD_EXHAUSTION_PAUSE).await;
                 }
             },
         }
@@ -172,9 +172,9 @@ async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
-async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch::Receiver<bool>) {
+async fn serve_connection(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch::Receiver<bool>) {
     let metrics = server.metrics.clone();
-    let _counted = metrics.as_deref().map(RatelimitMetrics::connection);
+    let _counted = metrics.as_deref().map(RatelimitMetrics::track_connection);
     if let Some(tls) = &server.tls {
         stream = match tls.accept(stream).await {
             Ok(stream) => stream,
@@ -196,7 +196,7 @@ async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch
             None => wait_until_idle(&requests).await,
         }
     };
-    let builder = builder();
+    let builder = http_connection_builder();
     let connection = builder.serve_connection(TokioIo::new(AuthorityRewriter::new(stream)), service);
     let mut connection = std::pin::pin!(connection);
     let ended = tokio::select! {
@@ -216,12 +216,12 @@ async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch
     }
 }
 
-fn builder() -> auto::Builder<TokioExecutor> {
+fn http_connection_builder() -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(KEEP_ALIVE)
+        .header_read_timeout(HTTP1_KEEP_ALIVE_TIMEOUT)
         .max_headers(HEADERS_MAX)
         .max_buf_size(HEAD_BYTES_MAX);
     builder
@@ -231,7 +231,7 @@ fn builder() -> auto::Builder<TokioExecutor> {
         // After a pause, Envoy has reset every call that timed out. That must not end the connection.
         .max_pending_accept_reset_streams(STREAMS_MAX as usize)
         .max_header_list_size(HEAD_BYTES_MAX as u32)
-        .keep_alive_interval(Some(KEEP_ALIVE))
+        .keep_alive_interval(Some(HTTP1_KEEP_ALIVE_TIMEOUT))
         .keep_alive_timeout(Duration::from_secs(20));
     builder
 }
@@ -250,7 +250,7 @@ async fn wait_until_idle(requests: &AtomicU64) {
 }
 
 /// Returns a response with `view` as its JSON body.
-pub(crate) fn json(status: StatusCode, view: &impl Serialize) -> Response<Body> {
+pub(crate) fn json_response(status: StatusCode, view: &impl Serialize) -> Response<Body> {
     let mut text = serde_json::to_string(view).unwrap_or_default();
     // The newline keeps a terminal's next prompt on its own line.
     text.push('\n');

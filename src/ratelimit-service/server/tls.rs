@@ -30,9 +30,9 @@ pub(crate) struct ServerTls {
 
 struct LoadedTls {
     material: TlsMaterial,
-    server: Arc<ServerConfig>,
+    server_config: Arc<ServerConfig>,
     /// The client configuration for calls to other replicas.
-    client: Arc<ClientConfig>,
+    replica_client_config: Arc<ClientConfig>,
 }
 
 #[derive(PartialEq)]
@@ -73,12 +73,12 @@ impl ServerTls {
         self.loaded.load().material.identity.key.secret_der().to_vec()
     }
 
-    pub(crate) fn replica_client(&self) -> Arc<ClientConfig> {
-        Arc::clone(&self.loaded.load().client)
+    pub(crate) fn replica_client_config(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.loaded.load().replica_client_config)
     }
 
     pub(crate) async fn accept(&self, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
-        let acceptor = TlsAcceptor::from(Arc::clone(&self.loaded.load().server));
+        let acceptor = TlsAcceptor::from(Arc::clone(&self.loaded.load().server_config));
         let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
         Ok(Box::new(stream))
     }
@@ -88,21 +88,21 @@ impl TlsMaterial {
     fn read(files: &ServerTlsFiles) -> io::Result<Self> {
         Ok(Self {
             identity: TlsIdentity::read(&files.identity)?,
-            client_ca: files.client_ca.as_deref().map(certificates).transpose()?,
+            client_ca: files.client_ca.as_deref().map(read_certificates).transpose()?,
         })
     }
 }
 
 impl TlsIdentity {
     fn read(files: &KeyPairFiles) -> io::Result<Self> {
-        let key = PrivateKeyDer::from_pem_slice(&read(&files.key)?);
+        let key = PrivateKeyDer::from_pem_slice(&read_tls_file(&files.key)?);
         Ok(Self {
-            chain: certificates(&files.cert)?,
+            chain: read_certificates(&files.cert)?,
             key: key.map_err(|_| file_error(&files.key, "contains no PEM private key"))?,
         })
     }
 
-    fn resolver(&self) -> io::Result<Arc<SingleCertAndKey>> {
+    fn cert_resolver(&self) -> io::Result<Arc<SingleCertAndKey>> {
         let key = certified_key(self.chain.clone(), self.key.clone_key());
         Ok(Arc::new(key.map_err(explain_error)?.into()))
     }
@@ -119,12 +119,12 @@ impl LoadedTls {
                     verifier: Arc::new(ClientVerifier::new(authorities).map_err(explain_error)?),
                     client_name: name
                         .map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
-                    server_cert: material.identity.chain.first().cloned(),
+                    own_server_cert: material.identity.chain.first().cloned(),
                 }))
             }
             None => builder.with_no_client_auth(),
         };
-        let resolver = material.identity.resolver();
+        let resolver = material.identity.cert_resolver();
         let mut server =
             builder.with_cert_resolver(resolver.map_err(|error| file_error(&files.identity.cert, error))?);
         server.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
@@ -134,17 +134,17 @@ impl LoadedTls {
         // Peer discovery only returns addresses to try, and the gossip key authenticates the nodes behind them.
         let verifier = ServerVerifier::insecure();
         Ok(Self {
-            client: client(verifier, Some(&material.identity))?,
-            server: Arc::new(server),
+            replica_client_config: client(verifier, Some(&material.identity))?,
+            server_config: Arc::new(server),
             material,
         })
     }
 }
 
 /// Builds the TLS configuration of the xDS client from `files`. Blocks on file I/O.
-pub(crate) fn client_config(files: &ClientTlsFiles) -> io::Result<Arc<ClientConfig>> {
+pub(crate) fn load_client_config(files: &ClientTlsFiles) -> io::Result<Arc<ClientConfig>> {
     let verifier = match &files.ca {
-        Some(path) => ServerVerifier::from_ca_file(&certificates(path)?),
+        Some(path) => ServerVerifier::from_ca_file(&read_certificates(path)?),
         None => ServerVerifier::from_system_cas(&rustls_native_certs::load_native_certs().certs),
     };
     let identity = files.identity.as_ref().map(TlsIdentity::read).transpose()?;
@@ -156,20 +156,20 @@ fn client(verifier: ServerVerifier, identity: Option<&TlsIdentity>) -> io::Resul
     let builder = builder.map_err(io::Error::other)?.dangerous();
     let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match identity {
-        Some(identity) => builder.with_client_cert_resolver(identity.resolver()?),
+        Some(identity) => builder.with_client_cert_resolver(identity.cert_resolver()?),
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
     Ok(Arc::new(config))
 }
 
-fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
+fn read_certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read_tls_file(path)?).collect();
     let certificates = certificates.ok().filter(|certificates| !certificates.is_empty());
     certificates.ok_or_else(|| file_error(path, "contains no PEM certificate"))
 }
 
-fn read(path: &Path) -> io::Result<Vec<u8>> {
+fn read_tls_file(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
     read.map_err(|error| file_error(path, error))?;

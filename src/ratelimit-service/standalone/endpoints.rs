@@ -23,7 +23,7 @@ use super::state::Standalone;
 use crate::api::grpc;
 use crate::decision::request_log::RequestLog;
 use crate::decision::state::Evaluator;
-use crate::descriptors::tree::{ConfiguredLimit, Tree};
+use crate::descriptors::tree::{ConfiguredLimit, DescriptorTree};
 use crate::envoy_stats;
 use crate::metrics::{Api, CallOutcome};
 use crate::protocol::json;
@@ -42,20 +42,20 @@ pub(crate) struct Handlers {
 
 impl Handlers {
     /// Handles a request on `GRPC_PORT`: a rate limit call, a health check or peer discovery.
-    pub(crate) async fn grpc(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn serve_grpc(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let response = async {
             match request.uri().path() {
                 grpc::SHOULD_RATE_LIMIT => {
                     let (started, log) = (Instant::now(), RequestLog::new(request.headers()));
                     let response = grpc::should_rate_limit(&self.evaluator, request, &log).await;
-                    self.service.stats.record_response(started.elapsed());
+                    self.service.stats.record_response_time(started.elapsed());
                     log.log_response(&response);
                     response
                 }
-                grpc::HEALTH_CHECK => grpc::health(true, self.is_healthy(), request).await,
-                peer_discovery::METHOD => {
+                grpc::HEALTH_CHECK_PATH => grpc::health(true, self.is_healthy(), request).await,
+                peer_discovery::LIST_PEERS_PATH => {
                     let reply = self.replica.peers().encode_to_vec();
-                    grpc::unary(request, grpc::SMALL_MESSAGE_BYTES_MAX, |_| async {
+                    grpc::serve_unary_call(request, grpc::SMALL_MESSAGE_BYTES_MAX, |_| async {
                         Ok(reply.into())
                     })
                     .await
@@ -69,33 +69,33 @@ impl Handlers {
     }
 
     /// Handles a request on `PORT`: `/healthcheck` or `/json`.
-    pub(crate) async fn http(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn serve_http(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         match request.uri().path() {
-            "/healthcheck" if self.is_healthy() => text(StatusCode::OK, "OK"),
-            "/healthcheck" => text(StatusCode::INTERNAL_SERVER_ERROR, ""),
-            "/json" => self.json(request).await.unwrap_or_else(|problem| {
+            "/healthcheck" if self.is_healthy() => text_response(StatusCode::OK, "OK"),
+            "/healthcheck" => text_response(StatusCode::INTERNAL_SERVER_ERROR, ""),
+            "/json" => self.serve_json_call(request).await.unwrap_or_else(|problem| {
                 let metrics = &self.evaluator.metrics;
                 metrics.record_call(Api::Envoy, CallOutcome::Malformed);
-                text(StatusCode::BAD_REQUEST, format!("Bad Request: {problem}\n"))
+                text_response(StatusCode::BAD_REQUEST, format!("Bad Request: {problem}\n"))
             }),
-            _ => not_found("/healthcheck or /json"),
+            _ => not_found_response("/healthcheck or /json"),
         }
     }
 
     /// Handles a request on `DEBUG_PORT`: `/rlconfig` or `/stats`.
-    pub(crate) async fn debug(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn serve_debug(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         match request.uri().path() {
             "/rlconfig" => {
-                let limits = self.evaluator.tree().map(|tree| dump_limits(&tree));
-                text(StatusCode::OK, limits.unwrap_or_default())
+                let limits = self.evaluator.descriptor_tree().map(|tree| dump_limits(&tree));
+                text_response(StatusCode::OK, limits.unwrap_or_default())
             }
             "/stats" => {
                 let counters = self.service.stats.counters();
                 let lines = counters.iter().map(|(name, count)| format!("{name}: {count}\n"));
-                text(StatusCode::OK, lines.collect::<String>())
+                text_response(StatusCode::OK, lines.collect::<String>())
             }
             // envoyproxy/ratelimit serves its index for every other path, so a probe of any path succeeds.
-            _ => text(
+            _ => text_response(
                 StatusCode::OK,
                 "/rlconfig: the loaded configuration\n/stats: statistics\n",
             ),
@@ -103,41 +103,47 @@ impl Handlers {
     }
 
     /// Handles a metrics scrape on `PROMETHEUS_ADDR`.
-    pub(crate) async fn prometheus(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn serve_prometheus(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let settings = self.service.environment.prometheus.as_ref();
         let path = settings.map_or("", |settings| &settings.path);
-        match &self.service.mapper {
+        match &self.service.metric_mapper {
             Some(mapper) if request.uri().path() == path => {
-                let page = self.metrics(mapper).expect("writing to a String cannot fail");
+                let page = self
+                    .render_metrics(mapper)
+                    .expect("writing to a String cannot fail");
                 listener::respond(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", page)
             }
-            _ => not_found(path),
+            _ => not_found_response(path),
         }
     }
 
     fn is_healthy(&self) -> bool {
-        let has_domain = || self.evaluator.tree().is_some_and(|tree| tree.has_domains());
+        let has_domain = || {
+            self.evaluator
+                .descriptor_tree()
+                .is_some_and(|tree| tree.has_domains())
+        };
         self.replica.is_ready() && (!self.service.environment.health_requires_domain || has_domain())
     }
 
-    async fn json(&self, request: Request<Incoming>) -> Result<Response<Body>, String> {
+    async fn serve_json_call(&self, request: Request<Incoming>) -> Result<Response<Body>, String> {
         let log = RequestLog::new(request.headers());
         let body = Limited::new(request.into_body(), JSON_BYTES_MAX).collect();
         let Ok(Ok(body)) = tokio::time::timeout(REQUEST_TIMEOUT, body).await else {
             let problem = format!("the body is incomplete or exceeds {JSON_BYTES_MAX} bytes");
             return Err(problem);
         };
-        let call = json::decode(&body.to_bytes())?;
+        let call = json::decode_call(&body.to_bytes())?;
         let reply = self.evaluator.should_rate_limit(&call, &log).await;
         let reply = reply.map_err(|error| error.to_string())?;
         let status = match reply.response.overall_code() {
             Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::OK,
         };
-        Ok(listener::json(status, &json::encode(reply)))
+        Ok(listener::json_response(status, &json::encode_reply(reply)))
     }
 
-    fn metrics(&self, mapper: &MetricMapper) -> Result<String, fmt::Error> {
+    fn render_metrics(&self, mapper: &MetricMapper) -> Result<String, fmt::Error> {
         let (mut page, stats) = (String::new(), &self.service.stats);
         mapper.write_counters(&mut page, &stats.counters())?;
         let (counts, total) = stats.response_times();
@@ -155,17 +161,17 @@ impl Handlers {
 }
 
 /// Lists the limits in the format of `/rlconfig` in envoyproxy/ratelimit.
-fn dump_limits(tree: &Tree) -> String {
+fn dump_limits(tree: &DescriptorTree) -> String {
     let lines = tree.policies().filter_map(|(id, policy)| {
         let (period, limit) = match policy.limit {
             ConfiguredLimit::Unlimited => (None, 0),
             ConfiguredLimit::Zero(period) => (Some(period), 0),
-            ConfiguredLimit::Rule(index) => {
+            ConfiguredLimit::RuleIndex(index) => {
                 let window = tree.rules().get(index)?.windows.first()?;
                 (Some(window.period), window.limit.hits())
             }
         };
-        let path = tree.path(id);
+        let path = tree.path_from_root(id);
         let (domain, levels) = path.split_first()?;
         let parts = levels.iter().map(|level| (&*level.key, level.value.as_deref()));
         Some(format!(
@@ -179,10 +185,10 @@ fn dump_limits(tree: &Tree) -> String {
     lines.collect()
 }
 
-fn text(status: StatusCode, body: impl Into<bytes::Bytes>) -> Response<Body> {
+fn text_response(status: StatusCode, body: impl Into<bytes::Bytes>) -> Response<Body> {
     listener::respond(status, "text/plain; charset=utf-8", body)
 }
 
-fn not_found(paths: &str) -> Response<Body> {
-    text(StatusCode::NOT_FOUND, format!("path not found: use {paths}\n"))
+fn not_found_response(paths: &str) -> Response<Body> {
+    text_response(StatusCode::NOT_FOUND, format!("path not found: use {paths}\n"))
 }

@@ -41,9 +41,9 @@ const DURATION_MAX: Duration = Duration::from_secs(3_650 * 86_400);
 /// The settings of `weir ratelimit`.
 #[non_exhaustive]
 pub struct Environment {
-    pub(crate) http: HostPort,
-    pub(crate) debug: HostPort,
-    pub(crate) grpc: HostPort,
+    pub(crate) http_address: HostPort,
+    pub(crate) debug_address: HostPort,
+    pub(crate) grpc_address: HostPort,
     pub(crate) grpc_socket: Option<PathBuf>,
     pub(crate) connection_age_max: Duration,
     pub(crate) tls: Option<ServerTlsFiles>,
@@ -78,11 +78,11 @@ pub(crate) enum ConfigSource {
 
 #[derive(Clone)]
 pub(crate) struct FileSettings {
-    pub(crate) root: PathBuf,
-    pub(crate) directory: PathBuf,
+    pub(crate) runtime_root: PathBuf,
+    pub(crate) config_directory: PathBuf,
     /// The parent directory and name prefix of further paths to load next to `directory`, such as `config.yaml`. With
     /// `watch_root`, envoyproxy/ratelimit loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
-    pub(crate) sibling_prefix: Option<(PathBuf, String)>,
+    pub(crate) sibling_config_prefix: Option<(PathBuf, String)>,
     pub(crate) watch_root: bool,
     pub(crate) ignore_dotfiles: bool,
 }
@@ -90,7 +90,7 @@ pub(crate) struct FileSettings {
 pub(crate) struct XdsSettings {
     pub(crate) server: HostPort,
     /// A Unix socket that is used instead of a TCP connection to `server`.
-    pub(crate) socket: Option<PathBuf>,
+    pub(crate) unix_socket_path: Option<PathBuf>,
     pub(crate) node_id: String,
     pub(crate) node_metadata: Vec<(String, String)>,
     pub(crate) headers: HeaderMap,
@@ -108,7 +108,7 @@ pub(crate) struct StatsdSettings {
 pub(crate) struct PrometheusSettings {
     pub(crate) address: HostPort,
     pub(crate) path: String,
-    pub(crate) mapper_path: Option<PathBuf>,
+    pub(crate) mapping_file_path: Option<PathBuf>,
     pub(crate) response_time_in_ms: bool,
 }
 
@@ -123,7 +123,7 @@ impl Environment {
             variables: variables.collect(),
             errors: Vec::new(),
         };
-        let environment = reader.environment();
+        let environment = reader.read_environment();
         if reader.errors.is_empty() {
             Ok(environment)
         } else {
@@ -147,31 +147,31 @@ struct EnvReader {
 }
 
 impl EnvReader {
-    fn environment(&mut self) -> Environment {
-        let has_stats = !self.flag("DISABLE_STATS", false);
-        let statsd = self.statsd().filter(|_| has_stats);
+    fn read_environment(&mut self) -> Environment {
+        let has_stats = !self.read_bool("DISABLE_STATS", false);
+        let statsd = self.read_statsd_settings().filter(|_| has_stats);
         let is_ignored = |name: &&String| {
             IGNORED_PREFIXES.iter().any(|start| name.starts_with(start))
                 || (*name == "EXTRA_TAGS" && statsd.is_none())
         };
         Environment {
             ignored: self.variables.keys().filter(is_ignored).cloned().collect(),
-            http: self.endpoint(("HOST", "0.0.0.0"), ("PORT", 8080)),
-            debug: self.endpoint(("DEBUG_HOST", "0.0.0.0"), ("DEBUG_PORT", 6070)),
-            grpc: self.endpoint(("GRPC_HOST", "0.0.0.0"), ("GRPC_PORT", 8081)),
-            grpc_socket: self.path("GRPC_UDS"),
-            connection_age_max: self.duration("GRPC_MAX_CONNECTION_AGE", 86_400),
-            tls: self.server_tls(),
-            config_source: self.source(),
-            merge_domains: self.flag("MERGE_DOMAIN_CONFIG", false),
-            force_start: self.flag("FORCE_START_WITHOUT_INITIAL_CONFIG", false),
-            health_requires_domain: self.flag("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
-            response_options: self.response_options(),
+            http_address: self.read_host_port(("HOST", "0.0.0.0"), ("PORT", 8080)),
+            debug_address: self.read_host_port(("DEBUG_HOST", "0.0.0.0"), ("DEBUG_PORT", 6070)),
+            grpc_address: self.read_host_port(("GRPC_HOST", "0.0.0.0"), ("GRPC_PORT", 8081)),
+            grpc_socket: self.read_path("GRPC_UDS"),
+            connection_age_max: self.read_duration("GRPC_MAX_CONNECTION_AGE", 86_400),
+            tls: self.read_server_tls(),
+            config_source: self.read_config_source(),
+            merge_domains: self.read_bool("MERGE_DOMAIN_CONFIG", false),
+            force_start: self.read_bool("FORCE_START_WITHOUT_INITIAL_CONFIG", false),
+            health_requires_domain: self.read_bool("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
+            response_options: self.read_response_options(),
             near_limit_ratio: self
                 .parse("NEAR_LIMIT_RATIO", "a number such as `0.8`", |it| it.parse().ok())
                 .unwrap_or(0.8),
             statsd,
-            prometheus: self.prometheus().filter(|_| has_stats),
+            prometheus: self.read_prometheus_settings().filter(|_| has_stats),
             log_filter: self
                 .parse("LOG_LEVEL", "`debug`, `info`, `warn` or `error`", log_filter)
                 .unwrap_or("warn"),
@@ -179,38 +179,38 @@ impl EnvReader {
         }
     }
 
-    fn response_options(&mut self) -> ResponseOptions {
+    fn read_response_options(&mut self) -> ResponseOptions {
         let headers = [
             self.text("LIMIT_LIMIT_HEADER", "RateLimit-Limit"),
             self.text("LIMIT_REMAINING_HEADER", "RateLimit-Remaining"),
             self.text("LIMIT_RESET_HEADER", "RateLimit-Reset"),
         ];
         ResponseOptions {
-            shadow_mode: self.flag("SHADOW_MODE", false),
-            quota_mode: self.flag("QUOTA_MODE", false),
-            dynamic_metadata: self.flag("RESPONSE_DYNAMIC_METADATA", false),
-            stop_increment_over_limit: self.flag("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT", false),
-            header_names: self
-                .flag("LIMIT_RESPONSE_HEADERS_ENABLED", false)
+            shadow_mode: self.read_bool("SHADOW_MODE", false),
+            quota_mode: self.read_bool("QUOTA_MODE", false),
+            emits_dynamic_metadata: self.read_bool("RESPONSE_DYNAMIC_METADATA", false),
+            stop_increment_over_limit: self.read_bool("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT", false),
+            rate_limit_header_names: self
+                .read_bool("LIMIT_RESPONSE_HEADERS_ENABLED", false)
                 .then_some(headers),
         }
     }
 
-    fn server_tls(&mut self) -> Option<ServerTlsFiles> {
-        if !self.flag("GRPC_SERVER_USE_TLS", false) {
+    fn read_server_tls(&mut self) -> Option<ServerTlsFiles> {
+        if !self.read_bool("GRPC_SERVER_USE_TLS", false) {
             return None;
         }
-        let identity = self.key_pair("GRPC_SERVER_TLS_CERT", "GRPC_SERVER_TLS_KEY");
+        let identity = self.read_key_pair_paths("GRPC_SERVER_TLS_CERT", "GRPC_SERVER_TLS_KEY");
         if identity.is_none() {
             let remedy = "set GRPC_SERVER_TLS_CERT and GRPC_SERVER_TLS_KEY";
-            self.error("GRPC_SERVER_USE_TLS", "requires a certificate", remedy);
+            self.record_error("GRPC_SERVER_USE_TLS", "requires a certificate", remedy);
         }
-        let client_ca = self.path("GRPC_CLIENT_TLS_CACERT");
+        let client_ca = self.read_path("GRPC_CLIENT_TLS_CACERT");
         let client_name = self.get("GRPC_CLIENT_TLS_SAN");
         if client_ca.is_none() && client_name.is_some() {
             let problem = "cannot be enforced without a CA";
             let remedy = "set GRPC_CLIENT_TLS_CACERT, or remove it";
-            self.error("GRPC_CLIENT_TLS_SAN", problem, remedy);
+            self.record_error("GRPC_CLIENT_TLS_SAN", problem, remedy);
         }
         Some(ServerTlsFiles {
             identity: identity?,
@@ -219,32 +219,32 @@ impl EnvReader {
         })
     }
 
-    fn source(&mut self) -> ConfigSource {
+    fn read_config_source(&mut self) -> ConfigSource {
         let is_xds = self.parse("CONFIG_TYPE", "`FILE` or `GRPC_XDS_SOTW`", |text| match text {
             "FILE" => Some(false),
             "GRPC_XDS_SOTW" => Some(true),
             _ => None,
         });
         if is_xds == Some(true) {
-            return ConfigSource::Xds(Box::new(self.xds()));
+            return ConfigSource::Xds(Box::new(self.read_xds_settings()));
         }
         let root = PathBuf::from(self.text("RUNTIME_ROOT", "/srv/runtime_data/current"));
         // Go's `filepath.Join` appends absolute paths too.
         let parent = root.join(self.text("RUNTIME_SUBDIRECTORY", "").trim_start_matches('/'));
         let name = self.text("RUNTIME_APPDIRECTORY", "config");
-        let watch_root = self.flag("RUNTIME_WATCH_ROOT", true);
+        let watch_root = self.read_bool("RUNTIME_WATCH_ROOT", true);
         ConfigSource::Files(FileSettings {
-            root,
-            directory: parent.join(name.trim_start_matches('/')),
-            sibling_prefix: watch_root.then(|| (parent, format!("{name}."))),
+            runtime_root: root,
+            config_directory: parent.join(name.trim_start_matches('/')),
+            sibling_config_prefix: watch_root.then(|| (parent, format!("{name}."))),
             watch_root,
-            ignore_dotfiles: self.flag("RUNTIME_IGNOREDOTFILES", false),
+            ignore_dotfiles: self.read_bool("RUNTIME_IGNOREDOTFILES", false),
         })
     }
 
-    fn xds(&mut self) -> XdsSettings {
+    fn read_xds_settings(&mut self) -> XdsSettings {
         let expected = "HOST:PORT or unix:PATH";
-        let target = self.parse("CONFIG_GRPC_XDS_SERVER_URL", expected, grpc_target);
+        let target = self.parse("CONFIG_GRPC_XDS_SERVER_URL", expected, parse_grpc_target);
         let (server, socket) = target.unwrap_or_else(|| (HostPort::new("localhost", 18_000), None));
         let metadata = self.text("CONFIG_GRPC_XDS_NODE_METADATA", "");
         let metadata = metadata.split(',').filter_map(|pair| pair.split_once('='));
@@ -254,21 +254,21 @@ impl EnvReader {
         };
         let variable = "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS";
         let headers = self.parse(variable, "NAME:VALUE,NAME:VALUE", |text| {
-            parse_pairs(text)?.into_iter().map(header).collect()
+            parse_key_value_pairs(text)?.into_iter().map(header).collect()
         });
-        let uses_tls = self.flag("CONFIG_GRPC_XDS_SERVER_USE_TLS", false);
+        let uses_tls = self.read_bool("CONFIG_GRPC_XDS_SERVER_USE_TLS", false);
         let tls = uses_tls.then(|| ClientTlsFiles {
-            identity: self.key_pair(
+            identity: self.read_key_pair_paths(
                 "CONFIG_GRPC_XDS_CLIENT_TLS_CERT",
                 "CONFIG_GRPC_XDS_CLIENT_TLS_KEY",
             ),
-            ca: self.path("CONFIG_GRPC_XDS_SERVER_TLS_CACERT"),
+            ca: self.read_path("CONFIG_GRPC_XDS_SERVER_TLS_CACERT"),
             server_name: self.get("CONFIG_GRPC_XDS_SERVER_TLS_SAN"),
         });
         let metadata = metadata.map(|(key, value)| (key.to_owned(), value.to_owned()));
         XdsSettings {
             server,
-            socket,
+            unix_socket_path: socket,
             node_id: self.text("CONFIG_GRPC_XDS_NODE_ID", "default"),
             node_metadata: metadata.collect(),
             headers: headers.unwrap_or_default(),
@@ -276,28 +276,29 @@ impl EnvReader {
         }
     }
 
-    fn statsd(&mut self) -> Option<StatsdSettings> {
-        let is_dogstatsd = self.flag("USE_DOG_STATSD", false);
-        (self.flag("USE_STATSD", true) || is_dogstatsd).then(|| StatsdSettings {
-            server: self.endpoint(("STATSD_HOST", "localhost"), ("STATSD_PORT", 8125)),
+    fn read_statsd_settings(&mut self) -> Option<StatsdSettings> {
+        let is_dogstatsd = self.read_bool("USE_DOG_STATSD", false);
+        (self.read_bool("USE_STATSD", true) || is_dogstatsd).then(|| StatsdSettings {
+            server: self.read_host_port(("STATSD_HOST", "localhost"), ("STATSD_PORT", 8125)),
             is_dogstatsd,
             is_udp: is_dogstatsd || self.text("STATSD_PROTOCOL", "tcp").starts_with("udp"),
             tags: self
-                .parse("EXTRA_TAGS", "KEY:VALUE,KEY:VALUE", parse_pairs)
+                .parse("EXTRA_TAGS", "KEY:VALUE,KEY:VALUE", parse_key_value_pairs)
                 .unwrap_or_default(),
-            interval: self.duration("STATS_FLUSH_INTERVAL", 10),
+            interval: self.read_duration("STATS_FLUSH_INTERVAL", 10),
         })
     }
 
-    fn prometheus(&mut self) -> Option<PrometheusSettings> {
-        self.flag("USE_PROMETHEUS", false).then(|| PrometheusSettings {
-            address: self
-                .parse("PROMETHEUS_ADDR", "HOST:PORT or :PORT", |text| text.parse().ok())
-                .unwrap_or_else(|| HostPort::new("", 9090)),
-            path: self.text("PROMETHEUS_PATH", "/metrics"),
-            mapper_path: self.path("PROMETHEUS_MAPPER_YAML"),
-            response_time_in_ms: self.flag("PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS", false),
-        })
+    fn read_prometheus_settings(&mut self) -> Option<PrometheusSettings> {
+        self.read_bool("USE_PROMETHEUS", false)
+            .then(|| PrometheusSettings {
+                address: self
+                    .parse("PROMETHEUS_ADDR", "HOST:PORT or :PORT", |text| text.parse().ok())
+                    .unwrap_or_else(|| HostPort::new("", 9090)),
+                path: self.text("PROMETHEUS_PATH", "/metrics"),
+                mapping_file_path: self.read_path("PROMETHEUS_MAPPER_YAML"),
+                response_time_in_ms: self.read_bool("PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS", false),
+            })
     }
 
     fn get(&self, name: &str) -> Option<String> {
@@ -308,19 +309,19 @@ impl EnvReader {
         self.get(name).unwrap_or_else(|| default.to_owned())
     }
 
-    fn path(&self, name: &str) -> Option<PathBuf> {
+    fn read_path(&self, name: &str) -> Option<PathBuf> {
         self.get(name).map(PathBuf::from)
     }
 
-    fn key_pair(&self, cert: &str, key: &str) -> Option<KeyPairFiles> {
+    fn read_key_pair_paths(&self, cert: &str, key: &str) -> Option<KeyPairFiles> {
         Some(KeyPairFiles {
-            cert: self.path(cert)?,
-            key: self.path(key)?,
+            cert: self.read_path(cert)?,
+            key: self.read_path(key)?,
         })
     }
 
     /// Reads a boolean variable, in any spelling that Go's `strconv.ParseBool` accepts.
-    fn flag(&mut self, name: &'static str, default: bool) -> bool {
+    fn read_bool(&mut self, name: &'static str, default: bool) -> bool {
         let flag = self.parse(name, "`true` or `false`", |text| match text {
             "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
             "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
@@ -330,7 +331,7 @@ impl EnvReader {
     }
 
     /// Reads a duration variable. Zero means unlimited, as in gRPC's keepalive parameters.
-    fn duration(&mut self, name: &'static str, default_seconds: u64) -> Duration {
+    fn read_duration(&mut self, name: &'static str, default_seconds: u64) -> Duration {
         let parse = |text: &str| humantime::parse_duration(text).ok();
         match self.parse(name, "a duration such as `30s`", parse) {
             None => Duration::from_secs(default_seconds),
@@ -339,7 +340,7 @@ impl EnvReader {
         }
     }
 
-    fn endpoint(&mut self, host: (&str, &str), port: (&'static str, u16)) -> HostPort {
+    fn read_host_port(&mut self, host: (&str, &str), port: (&'static str, u16)) -> HostPort {
         let number = self.parse(port.0, "a port number", |text| text.parse().ok());
         HostPort::new(&self.text(host.0, host.1), number.unwrap_or(port.1))
     }
@@ -353,12 +354,12 @@ impl EnvReader {
     ) -> Option<T> {
         let value = parse(self.variables.get(name)?);
         if value.is_none() {
-            self.error(name, "invalid value", &format!("use {expected}"));
+            self.record_error(name, "invalid value", &format!("use {expected}"));
         }
         value
     }
 
-    fn error(&mut self, name: &'static str, problem: &str, remedy: &str) {
+    fn record_error(&mut self, name: &'static str, problem: &str, remedy: &str) {
         self.errors.push(ConfigError {
             origin: Origin::Variable(name.into()),
             key: String::new(),
@@ -369,7 +370,7 @@ impl EnvReader {
 }
 
 /// Parses a gRPC target (doc/naming.md of grpc/grpc) into the authority, and the path of a Unix socket.
-fn grpc_target(text: &str) -> Option<(HostPort, Option<PathBuf>)> {
+fn parse_grpc_target(text: &str) -> Option<(HostPort, Option<PathBuf>)> {
     const DEFAULT_PORT: u16 = 443;
     let path = text.strip_prefix("unix://");
     if let Some(path) = path.or_else(|| text.strip_prefix("unix:")) {
@@ -383,7 +384,7 @@ fn grpc_target(text: &str) -> Option<(HostPort, Option<PathBuf>)> {
     }
 }
 
-fn parse_pairs(text: &str) -> Option<BTreeMap<String, String>> {
+fn parse_key_value_pairs(text: &str) -> Option<BTreeMap<String, String>> {
     let pair = |pair: &str| {
         pair.split_once(':')
             .map(|(key, value)| (key.to_owned(), value.to_owned()))

@@ -18,7 +18,7 @@ use super::prometheus::MetricMapper;
 use super::sockets::Sockets;
 use super::state::Standalone;
 use crate::RatelimitService;
-use crate::decision::state::{Evaluator, StandaloneInputs};
+use crate::decision::state::{Evaluator, StandaloneEvaluatorInputs};
 use crate::envoy_stats::{EnvoyStats, ServiceStat};
 use crate::server::listener::Server;
 use crate::server::tls::ServerTls;
@@ -37,16 +37,16 @@ impl Standalone {
     pub fn new(environment: Environment) -> io::Result<Self> {
         if let ConfigSource::Xds(xds) = &environment.config_source {
             let files = xds.tls.as_ref();
-            files.map(crate::server::tls::client_config).transpose()?;
+            files.map(crate::server::tls::load_client_config).transpose()?;
         }
         let tls = environment.tls.as_ref().map(ServerTls::load).transpose()?;
         Ok(Self {
             problems: Problems::default(),
             metrics: Arc::default(),
             stats: Arc::new(EnvoyStats::new(environment.near_limit_ratio)),
-            tree: Arc::default(),
+            descriptor_tree: Arc::default(),
             tls: tls.map(Arc::new),
-            mapper: environment.prometheus.as_ref().map(load_mapper),
+            metric_mapper: environment.prometheus.as_ref().map(load_metric_mapper),
             environment,
         })
     }
@@ -67,9 +67,9 @@ impl Standalone {
         let tree = update.inspect_err(|_| self.stats.increment(ServiceStat::ConfigLoadError))?;
         self.stats.increment(ServiceStat::ConfigLoadSuccess);
         self.problems.set(Problem::NoConfiguration, None);
-        self.stats.configure(&tree);
+        self.stats.retain_configured_stats(&tree);
         let rules = tree.rules().to_vec();
-        self.tree.store(Some(Arc::new(tree)));
+        self.descriptor_tree.store(Some(Arc::new(tree)));
         Ok(rules)
     }
 
@@ -104,12 +104,12 @@ impl Standalone {
         }
     }
 
-    pub(super) fn decision_inputs(&self) -> StandaloneInputs {
-        StandaloneInputs {
+    pub(super) fn evaluator_inputs(&self) -> StandaloneEvaluatorInputs {
+        StandaloneEvaluatorInputs {
             options: self.environment.response_options.clone(),
             metrics: Arc::clone(&self.metrics),
             stats: Arc::clone(&self.stats),
-            tree: Arc::clone(&self.tree),
+            descriptor_tree: Arc::clone(&self.descriptor_tree),
         }
     }
 
@@ -141,7 +141,7 @@ impl Standalone {
         on_due: GossipWaker,
         replica: Arc<dyn Replica>,
     ) -> io::Result<RatelimitService> {
-        let inputs = Some(self.decision_inputs());
+        let inputs = Some(self.evaluator_inputs());
         let evaluator = Arc::new(Evaluator::new(limiter, on_due, config, inputs));
         let endpoints = Arc::new(Handlers {
             service: Arc::clone(self),
@@ -149,18 +149,19 @@ impl Standalone {
             replica,
         });
         let (address, (stop, stopped)) = (sockets.address(), watch::channel(false));
-        let mut grpc = Server::new(&endpoints, Handlers::grpc);
+        let mut grpc = Server::new(&endpoints, Handlers::serve_grpc);
         grpc.metrics = Some(Arc::clone(&self.metrics));
         grpc.tls.clone_from(&self.tls);
         grpc.connection_age_max = Some(self.environment.connection_age_max);
         // Each port has its own threads, so that a large scrape delays no call.
         let mut threads = grpc.spawn("ratelimit", sockets.grpc.sockets, &stopped)?;
-        let http = Server::new(&endpoints, Handlers::http);
+        let http = Server::new(&endpoints, Handlers::serve_http);
         threads.extend(http.spawn("http", sockets.http.sockets, &stopped)?);
-        let debug = Server::new(&endpoints, Handlers::debug);
+        let debug = Server::new(&endpoints, Handlers::serve_debug);
         threads.extend(debug.spawn("debug", sockets.debug.sockets, &stopped)?);
         let metrics = sockets.prometheus.into_iter().flat_map(|bound| bound.sockets);
-        threads.extend(Server::new(&endpoints, Handlers::prometheus).spawn("metrics", metrics, &stopped)?);
+        threads
+            .extend(Server::new(&endpoints, Handlers::serve_prometheus).spawn("metrics", metrics, &stopped)?);
         Ok(RatelimitService {
             address,
             evaluator,
@@ -186,8 +187,8 @@ pub trait ServiceConfig {
 
 /// Loads the metrics mapping file. Falls back to the default mapping if the file is unusable, because Envoy Gateway mounts it
 /// from an optional ConfigMap.
-fn load_mapper(settings: &PrometheusSettings) -> MetricMapper {
-    let custom = settings.mapper_path.as_ref().and_then(|path| {
+fn load_metric_mapper(settings: &PrometheusSettings) -> MetricMapper {
+    let custom = settings.mapping_file_path.as_ref().and_then(|path| {
         let mut text = String::new();
         let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64).read_to_string(&mut text));
         let mapper = read.map_err(|error| error.to_string()).and_then(|_| MetricMapper::from_yaml(&text));

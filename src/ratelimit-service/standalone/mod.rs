@@ -35,4 +35,4 @@ pub use self::peer_discovery::{PeerList, Replica};
 pub use self::problems::{Problem, Problems};
 pub use self::sockets::Sockets;
 pub use self::state::Standalone;
-pub use crate::descriptors::tree::Tree;
+pub use crate::descriptors::tree::DescriptorTree;

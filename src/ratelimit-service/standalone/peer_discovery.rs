@@ -21,7 +21,7 @@ use super::state::Standalone;
 use crate::api::grpc::SMALL_MESSAGE_BYTES_MAX;
 use crate::protocol::protobuf::BytesCodec;
 
-pub(crate) const METHOD: &str = "/weir.ratelimit.v1.Peers/List";
+pub(crate) const LIST_PEERS_PATH: &str = "/weir.ratelimit.v1.Peers/List";
 /// The timeout for DNS resolution, and then for each call. A starting replica that gives up serves without the cluster's
 /// counts, so this allows for a lost packet and a throttled CPU.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -40,7 +40,7 @@ pub struct PeerList {
     pub fingerprint: String,
     /// The Kubernetes workload of the replica, with its namespace. Empty if it is unknown.
     #[prost(string, tag = "3")]
-    workload: String,
+    kubernetes_workload: String,
 }
 
 /// The state of the cluster node behind the service.
@@ -65,22 +65,25 @@ impl PeerList {
         Self {
             addresses: addresses.map(|address| address.to_string()).collect(),
             fingerprint,
-            workload: String::new(),
+            kubernetes_workload: String::new(),
         }
     }
 
     /// Sets the Kubernetes workload of the replica.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_workload(self, workload: String) -> Self {
-        Self { workload, ..self }
+    pub fn with_kubernetes_workload(self, workload: String) -> Self {
+        Self {
+            kubernetes_workload: workload,
+            ..self
+        }
     }
 
     /// Returns the workload of the replica, or an empty string.
     #[doc(hidden)]
     #[must_use]
-    pub fn workload(&self) -> &str {
-        &self.workload
+    pub fn kubernetes_workload(&self) -> &str {
+        &self.kubernetes_workload
     }
 
     /// Returns the gossip addresses, the replica's own first.
@@ -104,12 +107,12 @@ impl Standalone {
                     return Vec::new();
                 }
             };
-        let tls = self.tls.as_ref().map(|tls| tls.replica_client());
+        let tls = self.tls.as_ref().map(|tls| tls.replica_client_config());
         // A name with many addresses is covered over several rounds.
         let first = rand::random_range(0..addresses.len().max(1));
         let mut pending = JoinSet::new();
         for address in addresses.into_iter().cycle().skip(first).take(calls) {
-            let reply = call(address, service.clone(), tls.clone());
+            let reply = fetch_peer_list(address, service.clone(), tls.clone());
             pending.spawn(tokio::time::timeout(TIMEOUT, reply));
         }
         let replies = pending.join_all().await.into_iter().flatten();
@@ -118,7 +121,7 @@ impl Standalone {
     }
 }
 
-async fn call(
+async fn fetch_peer_list(
     address: SocketAddr,
     service: HostPort,
     tls: Option<Arc<ClientConfig>>,
@@ -128,6 +131,6 @@ async fn call(
     let client = grpc_client::connect(socket, &service, tls).await?;
     let mut client = client.max_decoding_message_size(SMALL_MESSAGE_BYTES_MAX);
     let request = tonic::Request::new(Bytes::new());
-    let reply = client.unary(request, PathAndQuery::from_static(METHOD), BytesCodec);
+    let reply = client.unary(request, PathAndQuery::from_static(LIST_PEERS_PATH), BytesCodec);
     Ok(PeerList::decode(reply.await?.into_inner())?)
 }

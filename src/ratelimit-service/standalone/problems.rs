@@ -18,7 +18,7 @@ impl Problems {
     pub fn set(&self, problem: Problem, detail: Option<String>) {
         let is_active = detail.is_some();
         let detail = truncated(&detail.unwrap_or_default()).to_owned();
-        self.0.set(
+        self.0.set_active(
             Service {
                 condition: problem,
                 detail,
@@ -40,7 +40,7 @@ impl Problems {
     /// Returns the underlying set of problems, for the node's monitor.
     #[doc(hidden)]
     #[must_use]
-    pub fn shared(&self) -> Arc<problem::Problems> {
+    pub fn clone_inner(&self) -> Arc<problem::Problems> {
         Arc::clone(&self.0)
     }
 }

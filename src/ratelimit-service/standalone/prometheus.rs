@@ -11,7 +11,7 @@ use super::config::yaml;
 use crate::envoy_stats::{LIMIT_STAT_NAMES, RESPONSE_TIME_STAT};
 
 /// The default histogram buckets of Prometheus clients.
-const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+const HISTOGRAM_BUCKETS_SECONDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 const MAPPINGS_MAX: usize = 1_000;
 
 /// Translates statsd names to Prometheus names and labels.
@@ -120,20 +120,20 @@ impl MetricMapper {
             mappings.find_map(|(regex, mapping)| Some((regex.captures(statistic.as_bytes())?, mapping)))
         else {
             return Some(Series {
-                name: metric_name(statistic),
+                name: sanitize_metric_name(statistic),
                 labels: String::new(),
                 scale: 1.0,
             });
         };
         let label = |(name, template): (&String, &String)| {
-            let value = expand(&groups, template)
+            let value = expand_template(&groups, template)
                 .replace('\\', r"\\")
                 .replace('"', "\\\"")
                 .replace('\n', r"\n");
-            format!("{}=\"{value}\"", metric_name(name))
+            format!("{}=\"{value}\"", sanitize_metric_name(name))
         };
         (mapping.action.as_deref() != Some("drop")).then(|| Series {
-            name: metric_name(&expand(&groups, &mapping.name)),
+            name: sanitize_metric_name(&expand_template(&groups, &mapping.name)),
             labels: mapping.labels.iter().map(label).collect::<Vec<_>>().join(","),
             scale: mapping.scale.unwrap_or(1.0),
         })
@@ -169,7 +169,7 @@ impl MetricMapper {
         };
         let comma = if labels.is_empty() { "" } else { "," };
         writeln!(page, "# TYPE {name} histogram")?;
-        for bound in BUCKETS {
+        for bound in HISTOGRAM_BUCKETS_SECONDS {
             let by_millis = counts.iter().enumerate();
             let within = by_millis.filter(|(millis, _)| *millis as f64 * scale <= bound);
             let calls: u64 = within.map(|(_, count)| count).sum();
@@ -192,13 +192,13 @@ fn wrap_in_braces(labels: &str) -> String {
 }
 
 /// Replaces references such as `$1` and `${1}` in `template` with the captured `groups`.
-fn expand(groups: &Captures<'_>, template: &str) -> String {
+fn expand_template(groups: &Captures<'_>, template: &str) -> String {
     let mut text = Vec::new();
     groups.expand(template.as_bytes(), &mut text);
     String::from_utf8_lossy(&text).into_owned()
 }
 
-fn metric_name(text: &str) -> String {
+fn sanitize_metric_name(text: &str) -> String {
     let name = text.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     if name.starts_with(|c: char| !c.is_ascii_digit()) {
         name

@@ -23,7 +23,7 @@ pub struct Sockets {
 pub(crate) struct BoundPort {
     /// The TCP address; `None` for a Unix socket.
     pub(crate) address: Option<SocketAddr>,
-    name: String,
+    display_address: String,
     pub(crate) sockets: Vec<Socket>,
 }
 
@@ -35,13 +35,13 @@ impl Sockets {
     pub fn bind(environment: &Environment, workers: usize) -> io::Result<Self> {
         let grpc = match &environment.grpc_socket {
             Some(path) => bind_unix(path).map_err(|error| bind_error(path.display(), "GRPC_UDS", &error))?,
-            None => bind(&environment.grpc, "GRPC_PORT", workers)?,
+            None => bind(&environment.grpc_address, "GRPC_PORT", workers)?,
         };
         let prometheus = environment.prometheus.as_ref();
         Ok(Self {
             grpc,
-            http: bind(&environment.http, "PORT", 1)?,
-            debug: bind(&environment.debug, "DEBUG_PORT", 1)?,
+            http: bind(&environment.http_address, "PORT", 1)?,
+            debug: bind(&environment.debug_address, "DEBUG_PORT", 1)?,
             prometheus: prometheus
                 .map(|settings| bind(&settings.address, "PROMETHEUS_ADDR", 1))
                 .transpose()?,
@@ -67,20 +67,20 @@ impl fmt::Display for Sockets {
         write!(
             f,
             "gRPC {}, HTTP {}, debug {}",
-            self.grpc.name, self.http.name, self.debug.name
+            self.grpc.display_address, self.http.display_address, self.debug.display_address
         )?;
         self.prometheus
             .iter()
-            .try_for_each(|bound| write!(f, ", Prometheus {}", bound.name))
+            .try_for_each(|bound| write!(f, ", Prometheus {}", bound.display_address))
     }
 }
 
 fn bind(endpoint: &HostPort, variable: &str, threads: usize) -> io::Result<BoundPort> {
-    let bound = resolve(endpoint).and_then(|address| sockets::bind(address, threads));
+    let bound = resolve(endpoint).and_then(|address| sockets::bind_per_thread(address, threads));
     let (address, sockets) = bound.map_err(|error| bind_error(endpoint, variable, &error))?;
     Ok(BoundPort {
         address: Some(address),
-        name: address.to_string(),
+        display_address: address.to_string(),
         sockets: sockets.into_iter().map(Socket::Tcp).collect(),
     })
 }
@@ -88,7 +88,7 @@ fn bind(endpoint: &HostPort, variable: &str, threads: usize) -> io::Result<Bound
 /// Resolves a listening address as Go does: a wildcard address covers both IP versions, and a name prefers IPv4.
 fn resolve(endpoint: &HostPort) -> io::Result<SocketAddr> {
     if matches!(endpoint.host.as_str(), "" | "0.0.0.0" | "::") {
-        return Ok(match sockets::probe_host(Ipv6Addr::UNSPECIFIED.into()) {
+        return Ok(match sockets::check_ip_is_local(Ipv6Addr::UNSPECIFIED.into()) {
             Ok(()) => (Ipv6Addr::UNSPECIFIED, endpoint.port).into(),
             Err(_) => (Ipv4Addr::UNSPECIFIED, endpoint.port).into(),
         });
@@ -110,7 +110,7 @@ fn bind_unix(path: &Path) -> io::Result<BoundPort> {
     socket.set_nonblocking(true)?;
     Ok(BoundPort {
         address: None,
-        name: path.display().to_string(),
+        display_address: path.display().to_string(),
         sockets: vec![Socket::Unix(socket)],
     })
 }

@@ -7,7 +7,7 @@ use arc_swap::ArcSwapOption;
 use super::environment::Environment;
 use super::problems::Problems;
 use super::prometheus::MetricMapper;
-use crate::descriptors::tree::Tree;
+use crate::descriptors::tree::DescriptorTree;
 use crate::envoy_stats::EnvoyStats;
 use crate::metrics::RatelimitMetrics;
 use crate::server::tls::ServerTls;
@@ -23,9 +23,9 @@ pub struct Standalone {
     pub metrics: Arc<RatelimitMetrics>,
     pub(crate) stats: Arc<EnvoyStats>,
     /// The latest valid configuration. Calls use it from the next reload of the node.
-    pub(crate) tree: Arc<ArcSwapOption<Tree>>,
+    pub(crate) descriptor_tree: Arc<ArcSwapOption<DescriptorTree>>,
     pub(crate) tls: Option<Arc<ServerTls>>,
-    pub(crate) mapper: Option<MetricMapper>,
+    pub(crate) metric_mapper: Option<MetricMapper>,
 }
 
 pub(super) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {

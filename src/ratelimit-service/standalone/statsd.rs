@@ -11,12 +11,12 @@ use tokio::net::{TcpStream, UdpSocket};
 use super::environment::StatsdSettings;
 use crate::envoy_stats::{EnvoyStats, RESPONSE_TIME_STAT};
 
-const TIMEOUT: Duration = Duration::from_secs(2);
+const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends the increase of each statistic since the previous flush.
 pub(crate) struct StatsdSink<'a> {
     settings: &'a StatsdSettings,
-    last_counters: HashMap<String, u64>,
+    last_flushed_counters: HashMap<String, u64>,
     last_response_times: Vec<u64>,
     is_failing: bool,
 }
@@ -25,7 +25,7 @@ impl<'a> StatsdSink<'a> {
     pub(crate) fn new(settings: &'a StatsdSettings) -> Self {
         Self {
             settings,
-            last_counters: HashMap::new(),
+            last_flushed_counters: HashMap::new(),
             last_response_times: Vec::new(),
             is_failing: false,
         }
@@ -33,11 +33,11 @@ impl<'a> StatsdSink<'a> {
 
     /// Sends `counters` and the response times of `stats`. They are dropped if the server is unreachable.
     pub(crate) async fn flush(&mut self, counters: Vec<(String, u64)>, stats: &EnvoyStats) {
-        let lines = self.lines(counters, stats.response_times().0);
+        let lines = self.format_delta_lines(counters, stats.response_times().0);
         if lines.is_empty() {
             return;
         }
-        let sent = tokio::time::timeout(TIMEOUT, self.send(&lines)).await;
+        let sent = tokio::time::timeout(SEND_TIMEOUT, self.send(&lines)).await;
         let error = sent.unwrap_or_else(|elapsed| Err(elapsed.into())).err();
         if let Some(error) = error.as_ref().filter(|_| !self.is_failing) {
             let server = &self.settings.server;
@@ -46,24 +46,24 @@ impl<'a> StatsdSink<'a> {
         self.is_failing = error.is_some();
     }
 
-    fn lines(&mut self, counters: Vec<(String, u64)>, response_times: Vec<u64>) -> Vec<String> {
+    fn format_delta_lines(&mut self, counters: Vec<(String, u64)>, response_times: Vec<u64>) -> Vec<String> {
         let mut lines = Vec::new();
         // A removed counter starts at zero if it returns.
-        let previous = std::mem::take(&mut self.last_counters);
+        let previous = std::mem::take(&mut self.last_flushed_counters);
         for (name, count) in counters {
             let increase = count.saturating_sub(previous.get(&name).copied().unwrap_or_default());
             if increase > 0 {
-                lines.push(self.line(&name, &format!("{increase}|c")));
+                lines.push(self.format_line(&name, &format!("{increase}|c")));
             }
-            self.last_counters.insert(name, count);
+            self.last_flushed_counters.insert(name, count);
         }
         for (millis, count) in response_times.iter().enumerate() {
             // With a sample rate, one line stands for all calls that took this long.
             match count - self.last_response_times.get(millis).copied().unwrap_or_default() {
                 0 => {}
-                1 => lines.push(self.line(RESPONSE_TIME_STAT, &format!("{millis}|ms"))),
+                1 => lines.push(self.format_line(RESPONSE_TIME_STAT, &format!("{millis}|ms"))),
                 calls => {
-                    lines.push(self.line(
+                    lines.push(self.format_line(
                         RESPONSE_TIME_STAT,
                         &format!("{millis}|ms|@{}", 1.0 / calls as f64),
                     ));
@@ -74,7 +74,7 @@ impl<'a> StatsdSink<'a> {
         lines
     }
 
-    fn line(&self, name: &str, value: &str) -> String {
+    fn format_line(&self, name: &str, value: &str) -> String {
         let tags = self.settings.tags.iter();
         if self.settings.is_dogstatsd && tags.len() > 0 {
             let tags: Vec<_> = tags.map(|(key, value)| format!("{key}:{value}")).collect();

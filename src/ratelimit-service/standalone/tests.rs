@@ -6,10 +6,10 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use weir_config::{Config, ConfigError};
 use weir_core::decide::Limiter;
-use weir_core::{SendThresholds, SyncMode};
+use weir_core::{GossipSendThresholds, SyncMode};
 use weir_node::admission::GossipWaker;
 
-use super::config::loader::Loader;
+use super::config::loader::DescriptorTreeLoader;
 use super::environment::ConfigSource;
 use super::prometheus::MetricMapper;
 use super::*;
@@ -18,12 +18,12 @@ use crate::decision::state::Evaluator;
 use crate::envoy_stats::EnvoyStats;
 use crate::protocol::json;
 
-struct Service {
+struct TestService {
     service: Arc<Standalone>,
     evaluator: Arc<Evaluator>,
 }
 
-fn environment(variables: &[(&str, &str)]) -> Result<Environment, Vec<ConfigError>> {
+fn parse_environment(variables: &[(&str, &str)]) -> Result<Environment, Vec<ConfigError>> {
     Environment::new(
         variables
             .iter()
@@ -31,8 +31,8 @@ fn environment(variables: &[(&str, &str)]) -> Result<Environment, Vec<ConfigErro
     )
 }
 
-fn load(files: &[&str], merge_domains: bool) -> Result<(Tree, Vec<String>), String> {
-    let (mut loader, mut warnings) = (Loader::new(merge_domains), Vec::new());
+fn load_config_files(files: &[&str], merge_domains: bool) -> Result<(DescriptorTree, Vec<String>), String> {
+    let (mut loader, mut warnings) = (DescriptorTreeLoader::new(merge_domains), Vec::new());
     for text in files {
         warnings.extend(
             super::config::yaml::load(&mut loader, "f.yaml", text).map_err(|error| error.to_string())?,
@@ -42,7 +42,7 @@ fn load(files: &[&str], merge_domains: bool) -> Result<(Tree, Vec<String>), Stri
 }
 
 /// A file of the domain `d`, in which `L9` stands for a limit of 9 per year.
-fn file(descriptors: &str) -> String {
+fn domain_yaml(descriptors: &str) -> String {
     let limits = regex::bytes::Regex::new("(?-u)L([0-9]+)").unwrap();
     let text = limits.replace_all(
         descriptors.as_bytes(),
@@ -52,7 +52,7 @@ fn file(descriptors: &str) -> String {
 }
 
 /// Reads `a=1,b=2`, followed by `+HITS`, `-REFUND` or `@LIMIT` (per year), each after a space.
-fn descriptor(text: &str) -> Value {
+fn descriptor_json(text: &str) -> Value {
     let mut words = text.split(' ');
     let entries = words
         .next()
@@ -72,18 +72,20 @@ fn descriptor(text: &str) -> Value {
     descriptor
 }
 
-impl Service {
+impl TestService {
     fn new(descriptors: &str, variables: &[(&str, &str)]) -> Self {
-        let service = Arc::new(Standalone::new(environment(variables).unwrap()).unwrap());
+        let service = Arc::new(Standalone::new(parse_environment(variables).unwrap()).unwrap());
         let rules = service
-            .stage(Ok(load(&[&file(descriptors)], false).unwrap().0))
+            .stage(Ok(load_config_files(&[&domain_yaml(descriptors)], false)
+                .unwrap()
+                .0))
             .unwrap();
         let mut config = Config::from_yaml("w.yaml", "node_id: a\nratelimit: {insecure: true}").unwrap();
         config.limits.rules = rules.into_iter().map(Into::into).collect();
         let limiter = Limiter::new(
             config.limiter_rules(),
             SyncMode::Gossip,
-            SendThresholds::default(),
+            GossipSendThresholds::default(),
             1024,
         );
         let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
@@ -91,7 +93,7 @@ impl Service {
             Arc::new(limiter),
             on_due,
             &config,
-            Some(service.decision_inputs()),
+            Some(service.evaluator_inputs()),
         ));
         Self {
             service,
@@ -100,13 +102,13 @@ impl Service {
     }
 
     /// Calls with descriptors that are separated by `; `.
-    async fn call(&self, descriptors: &str) -> Value {
-        self.post(&json!({"domain": "d", "descriptors": descriptors.split("; ").map(descriptor).collect::<Value>()})).await
+    async fn call_with_descriptors(&self, descriptors: &str) -> Value {
+        self.post_json(&json!({"domain": "d", "descriptors": descriptors.split("; ").map(descriptor_json).collect::<Value>()})).await
     }
 
-    async fn post(&self, body: &Value) -> Value {
-        let call = json::decode(body.to_string().as_bytes()).unwrap();
-        json::encode(
+    async fn post_json(&self, body: &Value) -> Value {
+        let call = json::decode_call(body.to_string().as_bytes()).unwrap();
+        json::encode_reply(
             self.evaluator
                 .should_rate_limit(&call, &RequestLog::default())
                 .await
@@ -115,8 +117,8 @@ impl Service {
     }
 
     /// Returns the overall code, and the remaining hits of each descriptor, or `over`.
-    async fn summary(&self, descriptors: &str) -> String {
-        let response = self.call(descriptors).await;
+    async fn call_and_summarize(&self, descriptors: &str) -> String {
+        let response = self.call_with_descriptors(descriptors).await;
         let statuses =
             response["statuses"]
                 .as_array()
@@ -133,7 +135,7 @@ impl Service {
         )
     }
 
-    fn counters(&self) -> Vec<String> {
+    fn counter_lines(&self) -> Vec<String> {
         let counters = self.service.stats.counters().into_iter();
         counters
             .filter_map(|(name, count)| {
@@ -148,7 +150,7 @@ impl Service {
 
 #[tokio::test]
 async fn an_exact_value_wins_then_patterns_in_order_then_the_key() {
-    let service = Service::new(
+    let service = TestService::new(
         "{key: k, L1}, {key: k, value: 'a*', L2}, {key: k, value: '*z', L3}, {key: k, value: az, L4}, \
          {key: k, value: /api/*/export, L5}, {key: k, value: 'ab*', L6}, {key: k, value: 007, L7}, \
          {key: k, value: deep, descriptors: [{key: j, value: x, L8}]}, {key: 'w*', value: v, L9}, \
@@ -182,7 +184,7 @@ async fn an_exact_value_wins_then_patterns_in_order_then_the_key() {
         ("=a", None),
         ("", None),
     ] {
-        let status = &service.call(entries).await["statuses"][0];
+        let status = &service.call_with_descriptors(entries).await["statuses"][0];
         assert_eq!(
             status["currentLimit"]["requestsPerUnit"].as_u64(),
             expected,
@@ -280,9 +282,13 @@ async fn descriptors_are_counted_as_in_the_original() {
             "a=1; b=1 => OK 0 8 | a=1; b=1 => OVER_LIMIT over 8 | a=1 +0 => OVER_LIMIT over",
         ),
     ] {
-        let service = Service::new(descriptors, &[(variable, "true")]);
+        let service = TestService::new(descriptors, &[(variable, "true")]);
         for (call, expected) in calls.split(" | ").filter_map(|step| step.split_once(" => ")) {
-            assert_eq!(service.summary(call).await, expected, "`{call}` in `{calls}`");
+            assert_eq!(
+                service.call_and_summarize(call).await,
+                expected,
+                "`{call}` in `{calls}`"
+            );
         }
     }
 }
@@ -291,19 +297,19 @@ async fn descriptors_are_counted_as_in_the_original() {
 async fn long_units_have_fixed_lengths_and_headers_need_enabling() {
     for (unit, days) in [("WEEK", 7), ("MONTH", 30), ("YEAR", 365)] {
         let descriptors = format!("{{key: a, rate_limit: {{unit: {unit}, requests_per_unit: 5}}}}");
-        let service = Service::new(&descriptors, &[]);
-        let response = service.call("a=1").await;
+        let service = TestService::new(&descriptors, &[]);
+        let response = service.call_with_descriptors("a=1").await;
         assert_eq!(response["statuses"][0]["currentLimit"]["unit"], unit);
         assert_eq!(response.get("responseHeadersToAdd"), None);
-        let period = service.evaluator.tree().unwrap().rules()[0].windows[0].period;
+        let period = service.evaluator.descriptor_tree().unwrap().rules()[0].windows[0].period;
         assert_eq!(period.to_string(), format!("{days}d"));
     }
     let variables = [
         ("LIMIT_RESPONSE_HEADERS_ENABLED", "1"),
         ("LIMIT_REMAINING_HEADER", "Left"),
     ];
-    let response = Service::new("{key: a, L9}, {key: b, L3}", &variables)
-        .call("a=1; b=1")
+    let response = TestService::new("{key: a, L9}, {key: b, L3}", &variables)
+        .call_with_descriptors("a=1; b=1")
         .await;
     let headers = &response["responseHeadersToAdd"];
     assert_eq!(headers[0], json!({"key": "RateLimit-Limit", "value": "3"}));
@@ -312,12 +318,12 @@ async fn long_units_have_fixed_lengths_and_headers_need_enabling() {
 
 #[tokio::test]
 async fn dynamic_metadata_merges_the_descriptors_that_passed() {
-    let service = Service::new(
+    let service = TestService::new(
         "{key: a, L0, metadata: {to: {a: 1}}}, {key: b, L5, metadata: {to: {b: 2}, first: b}}, \
          {key: c, L5, metadata: {to: {c: [x]}, first: c}}",
         &[("RESPONSE_DYNAMIC_METADATA", "true")],
     );
-    let metadata = &service.call("a=1; b=1 +2; c=1").await["dynamicMetadata"];
+    let metadata = &service.call_with_descriptors("a=1; b=1 +2; c=1").await["dynamicMetadata"];
     assert_eq!(
         metadata["metadata"],
         json!({"to": {"b": 2, "c": ["x"]}, "first": "b"})
@@ -330,7 +336,7 @@ async fn dynamic_metadata_merges_the_descriptors_that_passed() {
 
 #[tokio::test]
 async fn statistics_have_the_names_and_values_of_the_original() {
-    let service = Service::new(
+    let service = TestService::new(
         "{key: a, L10}, {key: ip, L9, detailed_metric: true}, {key: p, value_to_metric: true, descriptors: [{key: q, L9}]}",
         &[],
     );
@@ -342,10 +348,10 @@ async fn statistics_have_the_names_and_values_of_the_original() {
         "ip=10.0.0.1:80",
         "p=x,q=y",
     ] {
-        service.call(call).await;
+        service.call_with_descriptors(call).await;
     }
     service
-        .post(&json!({"domain": "other", "descriptors": [descriptor("a=1 @1")]}))
+        .post_json(&json!({"domain": "other", "descriptors": [descriptor_json("a=1 @1")]}))
         .await;
     let expected = [
         "d.a.near_limit 2",
@@ -359,14 +365,14 @@ async fn statistics_have_the_names_and_values_of_the_original() {
         "d.p_x.q.within_limit 1",
         "other.domain_not_found 1",
     ];
-    assert_eq!(service.counters(), expected);
+    assert_eq!(service.counter_lines(), expected);
 }
 
 #[test]
 fn values_from_requests_cannot_grow_the_statistics_without_bound() {
     let stats = EnvoyStats::new(0.8);
     for value in 0..33_000 {
-        let counters = stats.for_override("d", &[("k".to_owned(), value.to_string())]);
+        let counters = stats.stats_for_limit_override("d", &[("k".to_owned(), value.to_string())]);
         counters.add(crate::envoy_stats::LimitStat::TotalHits, 1);
     }
     let counters = stats.counters();
@@ -396,34 +402,37 @@ fn a_mapping_file_renames_and_drops_metrics() {
 fn invalid_files_are_rejected_with_the_place() {
     for (text, expected) in [
         (String::new(), "f.yaml: missing `domain`"),
-        (file("{key: a, rate_limits: {}}"), "unknown field `rate_limits`"),
         (
-            file("{key: a, descriptors: [{value: x}]}"),
+            domain_yaml("{key: a, rate_limits: {}}"),
+            "unknown field `rate_limits`",
+        ),
+        (
+            domain_yaml("{key: a, descriptors: [{value: x}]}"),
             "f.yaml: d/a: a descriptor has no `key`",
         ),
         (
-            file("{key: a}, {key: a, value: ''}"),
+            domain_yaml("{key: a}, {key: a, value: ''}"),
             "descriptor `a`: defined twice",
         ),
         (
-            file("{key: a, rate_limit: {unit: fortnight}}"),
+            domain_yaml("{key: a, rate_limit: {unit: fortnight}}"),
             "invalid unit `fortnight`",
         ),
         (
-            file("{key: a, rate_limit: {unit: day, unlimited: true}}"),
+            domain_yaml("{key: a, rate_limit: {unit: day, unlimited: true}}"),
             "cannot be combined",
         ),
-        (file("{key: a, L4294967296}"), "line 2"),
+        (domain_yaml("{key: a, L4294967296}"), "line 2"),
         (
-            file("{key: a, value: b, share_threshold: true}"),
+            domain_yaml("{key: a, value: b, share_threshold: true}"),
             "requires a value with `*`",
         ),
         (
-            file("{key: a, rate_limit: {unit: day, name: n, replaces: [{name: n}]}}"),
+            domain_yaml("{key: a, rate_limit: {unit: day, name: n, replaces: [{name: n}]}}"),
             "must name another limit",
         ),
         (
-            file(&format!(
+            domain_yaml(&format!(
                 "{}{}",
                 "{key: a, descriptors: [".repeat(500),
                 "]}".repeat(500)
@@ -431,21 +440,25 @@ fn invalid_files_are_rejected_with_the_place() {
             "f.yaml: ",
         ),
     ] {
-        let error = load(&[&text], false).unwrap_err();
+        let error = load_config_files(&[&text], false).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");
     }
-    let files = [file("{key: a, L1}"), file("{key: b, L1}")];
+    let files = [domain_yaml("{key: a, L1}"), domain_yaml("{key: b, L1}")];
     let files = files.each_ref().map(String::as_str);
-    assert!(load(&files, false).unwrap_err().contains("duplicate domain `d`"));
-    assert_eq!(load(&files, true).unwrap().0.rules().len(), 2);
+    assert!(
+        load_config_files(&files, false)
+            .unwrap_err()
+            .contains("duplicate domain `d`")
+    );
+    assert_eq!(load_config_files(&files, true).unwrap().0.rules().len(), 2);
 }
 
 #[test]
 fn files_that_the_original_tolerates_load_with_warnings() {
-    let text = file(
+    let text = domain_yaml(
         "{key: a, value: x, value: true, shadow_mode: yes, rate_limit: {unit: Day, requests_per_unit: 1, shadow_mode: true}}",
     );
-    let (tree, warnings) = load(&[&format!("{text}\n---\ndomain: e\n")], false).unwrap();
+    let (tree, warnings) = load_config_files(&[&format!("{text}\n---\ndomain: e\n")], false).unwrap();
     assert_eq!(tree.rules()[0].name, "d/a=true");
     let expected = [
         "f.yaml: `shadow_mode` has no effect in `rate_limit`",
@@ -459,17 +472,28 @@ fn files_that_the_original_tolerates_load_with_warnings() {
         "{key: a, descriptors: [".repeat(29),
         "]}".repeat(29)
     );
-    assert_eq!(load(&[&file(&deep)], false).unwrap().0.rules().len(), 1);
+    assert_eq!(
+        load_config_files(&[&domain_yaml(&deep)], false)
+            .unwrap()
+            .0
+            .rules()
+            .len(),
+        1
+    );
 }
 
 #[test]
 fn the_environment_names_the_service_and_the_ignored_variables() {
-    let defaults = environment(&[("GRPC_PORT", "")]).unwrap();
+    let defaults = parse_environment(&[("GRPC_PORT", "")]).unwrap();
     assert_eq!(
-        (defaults.service_name(), defaults.grpc.port, defaults.log_filter),
+        (
+            defaults.service_name(),
+            defaults.grpc_address.port,
+            defaults.log_filter
+        ),
         ("ratelimit", 8081, "warn")
     );
-    let gateway = environment(&[
+    let gateway = parse_environment(&[
         ("CONFIG_TYPE", "GRPC_XDS_SOTW"),
         ("CONFIG_GRPC_XDS_NODE_ID", "envoy-ratelimit"),
         ("REDIS_AUTH", "secret"),
@@ -478,7 +502,7 @@ fn the_environment_names_the_service_and_the_ignored_variables() {
     .unwrap();
     assert_eq!(gateway.service_name(), "envoy-ratelimit");
     assert_eq!(gateway.ignored, ["REDIS_AUTH"]);
-    let errors = environment(&[("GRPC_SERVER_USE_TLS", "true"), ("PORT", "70000")])
+    let errors = parse_environment(&[("GRPC_SERVER_USE_TLS", "true"), ("PORT", "70000")])
         .err()
         .unwrap();
     let origins: Vec<_> = errors.iter().map(|error| error.origin.to_string()).collect();
@@ -489,10 +513,10 @@ fn the_environment_names_the_service_and_the_ignored_variables() {
 fn values_have_the_syntax_of_go_and_of_grpc() {
     for (text, millis) in [("1.5s", 1500), ("1m30s", 90_000), ("2000us", 2)] {
         let variables = [("STATS_FLUSH_INTERVAL", text), ("STATSD_PROTOCOL", "udp")];
-        let statsd = environment(&variables).unwrap().statsd.unwrap();
+        let statsd = parse_environment(&variables).unwrap().statsd.unwrap();
         assert_eq!((statsd.interval.as_millis(), statsd.is_udp), (millis, true));
     }
-    assert!(environment(&[("GRPC_MAX_CONNECTION_AGE", "0")]).is_ok());
+    assert!(parse_environment(&[("GRPC_MAX_CONNECTION_AGE", "0")]).is_ok());
     for (url, expected) in [
         ("xds:18001", "xds:18001"),
         ("dns:///xds", "xds:443"),
@@ -504,10 +528,10 @@ fn values_have_the_syntax_of_go_and_of_grpc() {
             ("CONFIG_TYPE", "GRPC_XDS_SOTW"),
             ("CONFIG_GRPC_XDS_SERVER_URL", url),
         ];
-        let ConfigSource::Xds(xds) = environment(&variables).unwrap().config_source else {
+        let ConfigSource::Xds(xds) = parse_environment(&variables).unwrap().config_source else {
             unreachable!()
         };
-        let socket = xds.socket.map(|path| path.display().to_string());
+        let socket = xds.unix_socket_path.map(|path| path.display().to_string());
         assert_eq!(socket.unwrap_or_else(|| xds.server.to_string()), expected);
     }
     let variables = [
@@ -516,10 +540,10 @@ fn values_have_the_syntax_of_go_and_of_grpc() {
         ("USE_STATSD", "false"),
     ];
     assert_eq!(
-        environment(&variables).unwrap().ignored,
+        parse_environment(&variables).unwrap().ignored,
         ["EXTRA_TAGS", "OTEL_SERVICE_NAME"]
     );
-    assert!(environment(&variables[..1]).unwrap().ignored.is_empty());
+    assert!(parse_environment(&variables[..1]).unwrap().ignored.is_empty());
 }
 
 proptest! {

@@ -11,7 +11,7 @@ use weir_core::gossip::codec::FRAME_VERSION_NEWEST;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::{KeyHash, Now};
-use weir_node::admission::WaitLog as _;
+use weir_node::admission::WaitMetricsRecorder as _;
 use weir_telemetry::clock::wall_clock;
 
 use super::*;
@@ -19,7 +19,8 @@ use crate::decision::envoy_counting::{CounterAction, CounterUpdate};
 
 const CALLS_PER_BURST: usize = 30;
 /// The number of replicas, the limit, and the cost of a call.
-const CASES: [(usize, u64, u64); 5] = [(3, 2, 1), (3, 20, 1), (3, 100, 7), (10, 5, 1), (10, 10, 3)];
+const REPLICAS_LIMIT_COST_CASES: [(usize, u64, u64); 5] =
+    [(3, 2, 1), (3, 20, 1), (3, 100, 7), (10, 5, 1), (10, 10, 3)];
 /// With these seeds, a timeout on one of ten replicas exhausts the limit while two others have yet to use their leases.
 const MUTUAL_DENIAL_SEEDS: [u64; 3] = [379, 438, 2_284];
 const KEY: KeyHash = KeyHash(7);
@@ -30,15 +31,15 @@ struct Replica {
     runtime: Runtime,
     replication: Replication,
     inbox: VecDeque<Vec<u8>>,
-    calls: Vec<JoinHandle<bool>>,
+    call_tasks: Vec<JoinHandle<bool>>,
 }
 
-struct Replicas {
-    all: Vec<Replica>,
+struct TestCluster {
+    replicas: Vec<Replica>,
     elapsed: Duration,
 }
 
-fn member(index: usize) -> (ReplicaId, SocketAddr) {
+fn replica_id_and_address(index: usize) -> (ReplicaId, SocketAddr) {
     let id = ReplicaId {
         node: format!("replica-{index}").parse().unwrap(),
         generation: Generation(1),
@@ -52,14 +53,17 @@ impl Replica {
         let limiter = Arc::new(Limiter::new(rules, sync.mode, sync.significance, 64));
         let counters = Arc::clone(limiter.counters());
         let mut replication = Replication::new(
-            member(index).0,
+            replica_id_and_address(index).0,
             counters,
             ReplicationConfig::default(),
             index as u64,
         );
         replication.set_frame_version(FRAME_VERSION_NEWEST);
         replication.set_confirmation_patience(LEASE_WAIT_MAX);
-        let peers: Vec<_> = (0..count).filter(|peer| *peer != index).map(member).collect();
+        let peers: Vec<_> = (0..count)
+            .filter(|peer| *peer != index)
+            .map(replica_id_and_address)
+            .collect();
         replication.handle_membership(&peers, now);
         limiter.set_replicas(replication.replicas());
         let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
@@ -69,22 +73,22 @@ impl Replica {
             runtime: runtime.enable_time().start_paused(true).build().unwrap(),
             replication,
             inbox: VecDeque::new(),
-            calls: Vec::new(),
+            call_tasks: Vec::new(),
         }
     }
 
-    fn call(&mut self, cost: u64) {
+    fn spawn_call(&mut self, cost: u64) {
         let judge = Arc::clone(&self.evaluator);
         let demand = CounterUpdate {
             rule_index: 0,
             key: KEY,
             limit: None,
-            action: CounterAction::Add(cost),
+            action: CounterAction::AddHits(cost),
         };
         let is_admitted = async move {
             judge.count_each(vec![demand], None).await[0].decision.outcome == Verdict::Admitted
         };
-        self.calls.push(self.runtime.spawn(is_admitted));
+        self.call_tasks.push(self.runtime.spawn(is_admitted));
         self.run_calls(Duration::ZERO);
     }
 
@@ -98,31 +102,31 @@ impl Replica {
         });
     }
 
-    fn is_done(&self) -> bool {
-        self.calls.iter().all(JoinHandle::is_finished)
+    fn are_calls_finished(&self) -> bool {
+        self.call_tasks.iter().all(JoinHandle::is_finished)
     }
 
-    fn count(&self) -> u64 {
+    fn known_hit_count(&self) -> u64 {
         let limiter = self.evaluator.limiter();
         limiter.adjust(0, KEY, Adjustment::Count(0), wall_clock()).used[0]
     }
 }
 
-impl Replicas {
+impl TestCluster {
     fn new(count: usize, limit: u64) -> Self {
         let yaml = format!(
             "node_id: a\nratelimit: {{listen: '127.0.0.1:0', domains: [{{domain: edge, descriptors: [{{key: k, windows: [{limit}/year]}}]}}]}}"
         );
         let config = Config::from_yaml("w.yaml", &yaml).unwrap();
         let mut replicas = Self {
-            all: Vec::new(),
+            replicas: Vec::new(),
             elapsed: Duration::ZERO,
         };
         let now = replicas.now();
-        replicas.all = (0..count)
+        replicas.replicas = (0..count)
             .map(|index| Replica::new(index, count, &config, now))
             .collect();
-        replicas.idle(Duration::from_millis(300));
+        replicas.run_idle_for(Duration::from_millis(300));
         replicas
     }
 
@@ -134,11 +138,11 @@ impl Replicas {
     }
 
     /// Runs one iteration of a replica's gossip loop, which receives at most `frames` frames.
-    fn gossip(&mut self, index: usize, frames: usize) {
+    fn run_gossip_iteration(&mut self, index: usize, frames: usize) {
         let now = self.now();
         let Replica {
             replication, inbox, ..
-        } = &mut self.all[index];
+        } = &mut self.replicas[index];
         for frame in inbox.drain(..frames.min(inbox.len())) {
             replication.handle_datagram(&frame, now).unwrap();
         }
@@ -146,73 +150,73 @@ impl Replicas {
         if now.monotonic >= replication.poll_timeout() {
             replication.handle_timeout(now);
         }
-        while let Some(transmit) = self.all[index].replication.poll_transmit() {
+        while let Some(transmit) = self.replicas[index].replication.poll_transmit() {
             for to in &*transmit.to {
-                self.all[usize::from(to.port())]
+                self.replicas[usize::from(to.port())]
                     .inbox
                     .push_back(transmit.payload.clone());
             }
         }
     }
 
-    fn idle(&mut self, time: Duration) {
+    fn run_idle_for(&mut self, time: Duration) {
         let (step, end) = (Duration::from_millis(20), self.elapsed + time);
         while self.elapsed < end {
             self.elapsed += step;
-            for index in 0..self.all.len() {
-                self.all[index].run_calls(step);
-                self.gossip(index, usize::MAX);
+            for index in 0..self.replicas.len() {
+                self.replicas[index].run_calls(step);
+                self.run_gossip_iteration(index, usize::MAX);
             }
         }
     }
 
     /// Runs a burst of calls, and returns how many were admitted. Waits for leases time out only if `with_timeouts` is set.
-    fn burst(&mut self, cost: u64, with_timeouts: bool, rng: &mut StdRng) -> u64 {
+    fn run_burst(&mut self, cost: u64, with_timeouts: bool, rng: &mut StdRng) -> u64 {
         let (mut started, deadline) = (0, self.elapsed + Duration::from_millis(150));
-        while started < CALLS_PER_BURST || !self.all.iter().all(Replica::is_done) {
+        while started < CALLS_PER_BURST || !self.replicas.iter().all(Replica::are_calls_finished) {
             self.elapsed += Duration::from_micros(10);
             assert!(self.elapsed < deadline, "calls are stuck");
-            let index = rng.random_range(0..self.all.len());
+            let index = rng.random_range(0..self.replicas.len());
             match rng.random_range(0..10) {
                 0..3 if started < CALLS_PER_BURST => {
-                    self.all[index].call(cost);
+                    self.replicas[index].spawn_call(cost);
                     started += 1;
                 }
                 // The calls of one replica are slow to use their leases.
                 3 if index != 1 || rng.random_bool(0.1) => {
                     // A replica that has answered its calls gets far ahead of the others.
-                    let is_ahead = started == CALLS_PER_BURST && self.all[index].is_done();
+                    let is_ahead = started == CALLS_PER_BURST && self.replicas[index].are_calls_finished();
                     let millis = if is_ahead || with_timeouts && rng.random_bool(0.5) {
                         6
                     } else {
                         0
                     };
-                    self.all[index].run_calls(Duration::from_millis(millis));
+                    self.replicas[index].run_calls(Duration::from_millis(millis));
                 }
-                _ => self.gossip(index, 2),
+                _ => self.run_gossip_iteration(index, 2),
             }
         }
         let admitted = |replica: &mut Replica| {
-            let calls = replica.calls.drain(..);
+            let calls = replica.call_tasks.drain(..);
             calls
                 .map(|call| u64::from(replica.runtime.block_on(call).unwrap()))
                 .sum::<u64>()
         };
-        self.all.iter_mut().map(admitted).sum()
+        self.replicas.iter_mut().map(admitted).sum()
     }
 }
 
 #[test]
 fn a_burst_gets_exactly_the_limit_and_all_its_hits_are_counted() {
-    for (count, limit, cost) in CASES {
+    for (count, limit, cost) in REPLICAS_LIMIT_COST_CASES {
         for seed in 0..10 {
             let case = format!("{count} replicas, limit {limit}, cost {cost}, seed {seed}");
-            let mut replicas = Replicas::new(count, limit);
-            let admitted = replicas.burst(cost, false, &mut StdRng::seed_from_u64(seed));
+            let mut replicas = TestCluster::new(count, limit);
+            let admitted = replicas.run_burst(cost, false, &mut StdRng::seed_from_u64(seed));
             assert_eq!(admitted, limit / cost, "{case}");
-            replicas.idle(Duration::from_secs(1));
-            for replica in &replicas.all {
-                assert_eq!(replica.count(), CALLS_PER_BURST as u64 * cost, "{case}");
+            replicas.run_idle_for(Duration::from_secs(1));
+            for replica in &replicas.replicas {
+                assert_eq!(replica.known_hit_count(), CALLS_PER_BURST as u64 * cost, "{case}");
             }
         }
     }
@@ -221,12 +225,12 @@ fn a_burst_gets_exactly_the_limit_and_all_its_hits_are_counted() {
 #[test]
 fn lease_timeouts_add_at_most_one_call_each_and_never_reduce_the_limit() {
     let mut all_timeouts = 0;
-    for (count, limit, cost) in CASES {
+    for (count, limit, cost) in REPLICAS_LIMIT_COST_CASES {
         for seed in (0..30).chain(MUTUAL_DENIAL_SEEDS) {
-            let mut replicas = Replicas::new(count, limit);
-            let admitted = replicas.burst(cost, true, &mut StdRng::seed_from_u64(seed));
+            let mut replicas = TestCluster::new(count, limit);
+            let admitted = replicas.run_burst(cost, true, &mut StdRng::seed_from_u64(seed));
             let overdue = |replica: &Replica| replica.evaluator.metrics.confirmations().overdue();
-            let timeouts: u64 = replicas.all.iter().map(overdue).sum();
+            let timeouts: u64 = replicas.replicas.iter().map(overdue).sum();
             assert!(
                 (limit / cost..=limit / cost + timeouts).contains(&admitted),
                 "{count} replicas, limit {limit}, cost {cost}, seed {seed}: {admitted} admitted, {timeouts} timeouts"
@@ -240,12 +244,12 @@ fn lease_timeouts_add_at_most_one_call_each_and_never_reduce_the_limit() {
 #[test]
 fn a_call_waits_ten_milliseconds_for_a_frozen_arbiter_and_counts_the_timeout() {
     // The first replica is the arbiter, and no gossip reaches it from here on.
-    let mut replicas = Replicas::new(3, 2);
-    let asked = &mut replicas.all[1];
-    asked.call(1);
+    let mut replicas = TestCluster::new(3, 2);
+    let asked = &mut replicas.replicas[1];
+    asked.spawn_call(1);
     let state = |replica: &Replica| {
         (
-            replica.is_done(),
+            replica.are_calls_finished(),
             replica.evaluator.metrics.confirmations().overdue(),
         )
     };

@@ -7,7 +7,7 @@ async fn a_check_counts_in_the_rules_of_the_file_as_the_gateway_does() {
     let rules = "rules:\n  - {name: ips, by: ip, windows: [2/year]}\n  - {name: keys, by: 'header:x-k', windows: [2/year]}\n  \
                  - {name: paths, by: path, windows: [2/year]}\n  - {name: all, by: all, windows: [9/year], hits: 3}\n  \
                  - {name: routes, by: route, windows: [2/year]}\n";
-    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
     for (target, left) in [
         ("rule=ips&key=2001:db8::1", 1),
         // Of the same /64.
@@ -23,7 +23,7 @@ async fn a_check_counts_in_the_rules_of_the_file_as_the_gateway_does() {
         ("rule=all&hits=1", 5),
         ("rule=all&hits=0", 5),
     ] {
-        let (status, answer) = service.get(&format!("/v1/check?{target}")).await;
+        let (status, answer) = service.get_json(&format!("/v1/check?{target}")).await;
         assert_eq!(
             (status, answer["remaining"].as_u64()),
             (200, Some(left)),
@@ -31,7 +31,7 @@ async fn a_check_counts_in_the_rules_of_the_file_as_the_gateway_does() {
         );
     }
     let (head, body) = service
-        .http(
+        .send_http(
             "GET /v1/check?rule=ips&key=192.0.2.1&denied_status=403 HTTP/1.1",
             "",
         )
@@ -46,7 +46,7 @@ async fn a_check_counts_in_the_rules_of_the_file_as_the_gateway_does() {
     );
     assert!(body.contains(r#""reason":"limit""#), "{body}");
     let (head, body) = service
-        .http("POST /v1/check HTTP/1.1", r#"{"rule":"keys","key":"k","hits":2}"#)
+        .send_http("POST /v1/check HTTP/1.1", r#"{"rule":"keys","key":"k","hits":2}"#)
         .await;
     assert!(
         head.starts_with("HTTP/1.1 200") && head.contains("x-ratelimit-remaining-year: 0"),
@@ -61,7 +61,7 @@ async fn a_check_counts_in_the_rules_of_the_file_as_the_gateway_does() {
         ("rule=ips&key=1.1.1.1&hits=-1", 400, "non-negative integer"),
         ("rule=all&hits=5000000000", 400, "too many hits: got 5000000000"),
     ] {
-        let (found, answer) = service.get(&format!("/v1/check?{target}")).await;
+        let (found, answer) = service.get_json(&format!("/v1/check?{target}")).await;
         let message = answer["message"].as_str().unwrap_or_default();
         assert!(
             found == status && message.contains(words),
@@ -76,7 +76,7 @@ async fn missing_decides_a_check_without_a_key() {
                  - {name: deny, by: 'cookie:k', windows: [1/year], missing: deny}\n  \
                  - {name: trial, by: 'header:x-k', windows: [1/year], missing: deny, shadow: true}\n  \
                  - {name: ip, by: 'header:x-k', windows: [1/year]}\n";
-    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
     let repeated = "\r\nX-Weir-Key: a\r\nX-Weir-Key: b";
     for (query, headers, expected) in [
         ("skip", "", ["200", "200"]),
@@ -93,46 +93,50 @@ async fn missing_decides_a_check_without_a_key() {
     ] {
         for status in expected {
             let request = format!("GET /v1/check?rule={query} HTTP/1.1{headers}");
-            assert_eq!(&service.http(&request, "").await.0[9..12], status, "{request}");
+            assert_eq!(
+                &service.send_http(&request, "").await.0[9..12],
+                status,
+                "{request}"
+            );
         }
     }
     assert_eq!(
-        service.get("/v1/check?rule=deny").await.1["reason"],
+        service.get_json("/v1/check?rule=deny").await.1["reason"],
         "unidentified"
     );
     let body = r#"{"rule":"ip","ip":"192.0.2.2"}"#;
     assert_eq!(
-        &service.http("POST /v1/check HTTP/1.1", body).await.0[9..12],
+        &service.send_http("POST /v1/check HTTP/1.1", body).await.0[9..12],
         "429"
     );
 }
 
 #[tokio::test]
 async fn descriptors_are_checked_over_http_too() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let (status, answer) = service
-        .get("/v1/check?domain=edge&entry=path:/login&entry=address:a:b")
+        .get_json("/v1/check?domain=edge&entry=path:/login&entry=address:a:b")
         .await;
     assert_eq!(
         (status, answer["rule"].as_str()),
         (200, Some("edge/path=%2Flogin/address"))
     );
     let body = r#"{"domain":"edge","descriptors":[{"entries":[{"key":"path","value":"/login"},{"key":"address","value":"a:b"}]}]}"#;
-    let (_, answer) = service.http("POST /v1/check HTTP/1.1", body).await;
+    let (_, answer) = service.send_http("POST /v1/check HTTP/1.1", body).await;
     assert!(answer.contains("\"remaining\":0"), "{answer}");
     let (head, answer) = service
-        .http(
+        .send_http(
             "GET /v1/check?domain=edge&entry=path:/login&entry=address HTTP/1.1\r\nX-Weir-Key: a:b",
             "",
         )
         .await;
     assert!(head.starts_with("HTTP/1.1 429"), "{head} {answer}");
-    let (status, answer) = service.get("/v1/check?domain=edge&entry=unknown:x").await;
+    let (status, answer) = service.get_json("/v1/check?domain=edge&entry=unknown:x").await;
     assert_eq!(
         (status, answer.to_string().as_str()),
         (200, r#"{"allowed":true}"#)
     );
-    assert_eq!(service.outcomes(Api::Check), [2, 1, 1, 0, 0]);
+    assert_eq!(service.outcome_counts(Api::Check), [2, 1, 1, 0, 0]);
     for (head, body, status) in [
         ("PUT /v1/check HTTP/1.1", "", "405"),
         ("POST /v1/check HTTP/1.1", "{", "400"),
@@ -145,28 +149,31 @@ async fn descriptors_are_checked_over_http_too() {
         ),
         ("POST /v1/check HTTP/1.1", &"x".repeat(70_000), "413"),
     ] {
-        let (answer, _) = service.http(head, body).await;
+        let (answer, _) = service.send_http(head, body).await;
         assert_eq!(&answer[9..12], status, "{head}");
     }
 }
 
 #[tokio::test]
 async fn a_check_counts_in_all_descriptors_or_in_none() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let both = r#"{"domain":"edge","descriptors":[{"entries":[{"key":"all"}]},{"entries":[{"key":"address","value":"10.1"}]}]}"#;
     for status in ["200", "429", "429"] {
         assert_eq!(
-            &service.http("POST /v1/check HTTP/1.1", both).await.0[9..12],
+            &service.send_http("POST /v1/check HTTP/1.1", both).await.0[9..12],
             status
         );
     }
     assert_eq!(
-        service.get("/v1/check?domain=edge&entry=all:&hits=0").await.1["remaining"],
+        service
+            .get_json("/v1/check?domain=edge&entry=all:&hits=0")
+            .await
+            .1["remaining"],
         3
     );
     assert_eq!(
         service
-            .get("/v1/check?domain=edge&entry=address:10.1&hits=0")
+            .get_json("/v1/check?domain=edge&entry=address:10.1&hits=0")
             .await
             .0,
         429
@@ -175,11 +182,11 @@ async fn a_check_counts_in_all_descriptors_or_in_none() {
 
 #[tokio::test]
 async fn no_page_in_a_browser_uses_up_the_limits_of_others() {
-    let service = Service::start(&format!(
+    let service = TestService::start(&format!(
         "{DOMAIN_YAML}rules: [{{name: all, by: all, windows: [9/year]}}]\n"
     ));
     let ask = async |head: &str| {
-        let (head, body) = service.http(head, "").await;
+        let (head, body) = service.send_http(head, "").await;
         (head[9..12].to_owned(), body)
     };
     let question =
@@ -187,7 +194,9 @@ async fn no_page_in_a_browser_uses_up_the_limits_of_others() {
     let address = service.service.address();
     for method in ["GET", "HEAD", "POST"] {
         let request = format!("{method} {question}\r\nX-Test: 1");
-        let (status, _) = service.http_to(&address.to_string(), &request, "").await;
+        let (status, _) = service
+            .send_http_with_host(&address.to_string(), &request, "")
+            .await;
         assert!(status.starts_with("HTTP/1.1 403"), "{method}: {status}");
     }
     let (_, body) = ask("GET /v1/check?rule=all&hits=0 HTTP/1.1").await;
@@ -204,9 +213,9 @@ async fn no_page_in_a_browser_uses_up_the_limits_of_others() {
 async fn a_check_names_the_tightest_of_a_bucket_and_a_window_with_the_same_period() {
     let rules = "rules:\n  - {name: bucket, by: all, rate: 2/minute, burst: 2, windows: [9/minute]}\n  \
                  - {name: window, by: all, rate: 9/minute, burst: 9, windows: [2/minute]}\n";
-    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
     for (rule, period) in [("bucket", "rate"), ("window", "minute")] {
-        let (status, answer) = service.get(&format!("/v1/check?rule={rule}")).await;
+        let (status, answer) = service.get_json(&format!("/v1/check?rule={rule}")).await;
         let tightest = (answer["period"].as_str(), answer["remaining"].as_u64());
         assert_eq!((status, tightest), (200, (Some(period), Some(1))));
     }
@@ -216,7 +225,7 @@ async fn a_check_names_the_tightest_of_a_bucket_and_a_window_with_the_same_perio
 async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply() {
     let rules = "rules:\n  - {name: file, by: all, windows: [2/year], concurrent: 1}\n  \
                  - {name: set, by: all, windows: [2/year]}\n  - {name: unused, by: all, concurrent: 1}\n";
-    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
     let wall_clock = weir_telemetry::clock::wall_clock;
     let amendment = |rule: &str| {
         let amendment = weir_core::decide::Amendment {
@@ -234,7 +243,7 @@ async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply(
     service.limiter.amend(["set", "edge/all"].map(amendment).into());
     for (status, code, remaining) in [(200, Code::Ok, 1), (200, Code::Ok, 0), (429, Code::OverLimit, 0)] {
         for rule in ["file", "set"] {
-            let (found, answer) = service.get(&format!("/v1/check?rule={rule}")).await;
+            let (found, answer) = service.get_json(&format!("/v1/check?rule={rule}")).await;
             assert_eq!(
                 (found, answer["period"].as_str()),
                 (status, Some("year")),
@@ -258,8 +267,8 @@ async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply(
     assert!(reported(300).is_empty());
 }
 
-impl Service {
-    fn problems(&self) -> String {
+impl TestService {
+    fn problems_text(&self) -> String {
         let problems = self.service.metrics().problems().current();
         problems.iter().map(|it| it.finding("a").problem).collect()
     }
@@ -301,18 +310,22 @@ async fn a_setting_that_a_check_lacks_the_facts_for_is_reported_and_the_rule_sti
     ] {
         let consumers = format!("consumers: [{{name: ann, keys: ['sha256:{}']}}]", "1".repeat(64));
         let rules = format!("rules: [{{name: r, by: 'header:k', windows: 1/year, {settings}}}]");
-        let service = Service::start(&format!("{DOMAIN_YAML}{consumers}\n{rules}"));
+        let service = TestService::start(&format!("{DOMAIN_YAML}{consumers}\n{rules}"));
         for query in [complete, lacking] {
-            assert_eq!(service.problems(), "", "{settings}");
+            assert_eq!(service.problems_text(), "", "{settings}");
             for status in [200, 429] {
                 assert_eq!(
-                    service.get(&format!("/v1/check?rule=r{query}")).await.0,
+                    service.get_json(&format!("/v1/check?rule=r{query}")).await.0,
                     status,
                     "{settings} {query}"
                 );
             }
         }
-        assert!(service.problems().contains(problem), "{}", service.problems());
+        assert!(
+            service.problems_text().contains(problem),
+            "{}",
+            service.problems_text()
+        );
     }
 }
 
@@ -328,43 +341,43 @@ async fn the_key_is_the_fact_that_its_rule_counts_by() {
         ("path", "path:/a", "/b/../a", "/b"),
     ] {
         let tier = format!("overrides: [{{name: t, for: '{selector}', windows: 5/year}}]");
-        let service = Service::start(&format!(
+        let service = TestService::start(&format!(
             "{DOMAIN_YAML}{consumers}\nrules: [{{name: r, by: '{by}', windows: 1/year, {tier}}}]"
         ));
         for (key, rule) in [(selected, "r/t"), (other, "r")] {
             assert_eq!(
-                service.get(&format!("/v1/check?rule=r&key={key}")).await.1["rule"],
+                service.get_json(&format!("/v1/check?rule=r&key={key}")).await.1["rule"],
                 rule,
                 "{key}"
             );
         }
-        assert_eq!(service.problems(), "");
+        assert_eq!(service.problems_text(), "");
     }
 }
 
 #[tokio::test]
 async fn a_named_tier_applies_to_any_client_that_no_list_excludes() {
     let rules = "rules: [{name: r, windows: 1/year, deny: [10.0.0.9], overrides: [{name: t, for: 10.0.0.1, windows: 5/year}]}]";
-    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
     for (query, status, limit) in [
         ("r&key=10.0.0.1", 200, Some(5)),
         ("r&key=10.0.0.2", 200, Some(1)),
         ("r/t&key=10.0.0.3", 200, Some(5)),
         ("r/t&key=::ffff:10.0.0.9", 403, None),
     ] {
-        let (found, answer) = service.get(&format!("/v1/check?rule={query}")).await;
+        let (found, answer) = service.get_json(&format!("/v1/check?rule={query}")).await;
         assert_eq!((found, answer["limit"].as_u64()), (status, limit), "{query}");
     }
-    assert_eq!(service.problems(), "");
+    assert_eq!(service.problems_text(), "");
 }
 
 #[tokio::test]
 async fn a_limit_that_comes_with_the_check_counts_by_name_key_and_period() {
-    let service = Service::start(&format!(
+    let service = TestService::start(&format!(
         "{DOMAIN_YAML}limits: {{deny: [10.0.0.9], exempt: [10.0.0.8]}}"
     ));
     let (head, body) = service
-        .http(
+        .send_http(
             "POST /v1/check HTTP/1.1",
             r#"{"name":"a","key":"k","limit":"2/year"}"#,
         )
@@ -397,7 +410,7 @@ async fn a_limit_that_comes_with_the_check_counts_by_name_key_and_period() {
         ("name=a&key=k", 400, None),
         ("rule=a&key=k&limit=2/year", 400, None),
     ] {
-        let (found, answer) = service.get(&format!("/v1/check?{query}")).await;
+        let (found, answer) = service.get_json(&format!("/v1/check?{query}")).await;
         assert_eq!(
             (found, answer["remaining"].as_u64()),
             (status, remaining),
@@ -414,7 +427,7 @@ async fn the_first_rule_of_a_group_counts_a_check_or_is_reported() {
   - {name: unrelated, windows: 7/year}
   - {name: free, one_of: plan, windows: 2/year}
 ";
-    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
     for (query, rule) in [
         ("free&key=10.0.0.1", "paid"),
         ("paid&key=10.0.0.1", "paid"),
@@ -425,17 +438,17 @@ async fn the_first_rule_of_a_group_counts_a_check_or_is_reported() {
         // The key of `partner` is another.
         ("free&key=10.0.0.3", "free"),
     ] {
-        assert_eq!(service.problems(), "", "before {query}");
-        let (_, answer) = service.get(&format!("/v1/check?rule={query}")).await;
+        assert_eq!(service.problems_text(), "", "before {query}");
+        let (_, answer) = service.get_json(&format!("/v1/check?rule={query}")).await;
         assert_eq!(answer["rule"], rule, "{query}");
     }
-    assert!(service.problems().contains("`one_of` to checks of `free`"));
+    assert!(service.problems_text().contains("`one_of` to checks of `free`"));
 }
 
 #[tokio::test]
 async fn the_consumer_parameter_is_the_default_key_of_a_rule_by_consumer() {
     let rules = "rules: [{name: r, by: consumer, missing: skip, windows: 1/year}]";
-    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
     for (query, status) in [
         ("consumer=ann", 200),
         ("key=ann", 429),
@@ -443,20 +456,22 @@ async fn the_consumer_parameter_is_the_default_key_of_a_rule_by_consumer() {
         ("consumer=", 200),
         ("consumer=", 200),
     ] {
-        let (found, _) = service.get(&format!("/v1/check?rule=r&{query}")).await;
+        let (found, _) = service.get_json(&format!("/v1/check?rule=r&{query}")).await;
         assert_eq!(found, status, "{query}");
     }
 }
 
 #[tokio::test]
 async fn descriptors_report_the_lists_that_do_not_apply_to_them() {
-    let start = |list: &str| Service::start(&format!("{DOMAIN_YAML}limits: {{{list}: [192.0.2.7]}}"));
+    let start = |list: &str| TestService::start(&format!("{DOMAIN_YAML}limits: {{{list}: [192.0.2.7]}}"));
     let (checked, called) = (start("deny"), start("exempt"));
-    assert_eq!(checked.problems(), "");
-    checked.get("/v1/check?domain=edge&entry=address:192.0.2.7").await;
-    assert!(checked.problems().contains("`limits.deny` to descriptors"));
+    assert_eq!(checked.problems_text(), "");
+    checked
+        .get_json("/v1/check?domain=edge&entry=address:192.0.2.7")
+        .await;
+    assert!(checked.problems_text().contains("`limits.deny` to descriptors"));
     called
         .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.7")])]))
         .await;
-    assert!(called.problems().contains("`limits.exempt` to descriptors"));
+    assert!(called.problems_text().contains("`limits.exempt` to descriptors"));
 }

@@ -46,14 +46,14 @@ ratelimit:
 ";
 
 /// A running service on a single node.
-struct Service {
+struct TestService {
     service: RatelimitService,
     limiter: Arc<Limiter>,
     /// One message for each time that replication was woken.
-    wakeups: mpsc::UnboundedReceiver<()>,
+    gossip_wakeups: mpsc::UnboundedReceiver<()>,
 }
 
-impl Service {
+impl TestService {
     fn start(yaml: &str) -> Self {
         let yaml = format!("node_id: a\nproxy: {{workers: 1}}\n{yaml}");
         let config = Config::from_yaml("w.yaml", &yaml).unwrap_or_else(|errors| panic!("{errors}"));
@@ -76,11 +76,11 @@ impl Service {
         Self {
             service: service.unwrap().unwrap(),
             limiter,
-            wakeups,
+            gossip_wakeups: wakeups,
         }
     }
 
-    async fn call(
+    async fn call_grpc(
         &self,
         path: &str,
         message: Vec<u8>,
@@ -116,16 +116,16 @@ impl Service {
 
     async fn should_rate_limit(&self, request: &RateLimitRequest) -> RateLimitResponse {
         let (fields, body) = self
-            .call(crate::api::grpc::SHOULD_RATE_LIMIT, request.encode_to_vec(), None)
+            .call_grpc(crate::api::grpc::SHOULD_RATE_LIMIT, request.encode_to_vec(), None)
             .await;
         assert_eq!(fields["grpc-status"], "0", "{fields:?}");
         RateLimitResponse::decode(body).unwrap()
     }
 
     /// Makes a call that is expected to fail, and returns its gRPC status and message.
-    async fn call_error(&self, request: &RateLimitRequest) -> (String, String) {
+    async fn call_expecting_error(&self, request: &RateLimitRequest) -> (String, String) {
         let (mut fields, _) = self
-            .call(crate::api::grpc::SHOULD_RATE_LIMIT, request.encode_to_vec(), None)
+            .call_grpc(crate::api::grpc::SHOULD_RATE_LIMIT, request.encode_to_vec(), None)
             .await;
         (
             fields.remove("grpc-status").unwrap(),
@@ -134,11 +134,11 @@ impl Service {
     }
 
     /// Sends a plain HTTP request, and returns the head and the body of the response.
-    async fn http(&self, head: &str, body: &str) -> (String, String) {
-        self.http_to("w", head, body).await
+    async fn send_http(&self, head: &str, body: &str) -> (String, String) {
+        self.send_http_with_host("w", head, body).await
     }
 
-    async fn http_to(&self, host: &str, head: &str, body: &str) -> (String, String) {
+    async fn send_http_with_host(&self, host: &str, head: &str, body: &str) -> (String, String) {
         let mut stream = TcpStream::connect(self.service.address()).await.unwrap();
         let length = body.len();
         let request =
@@ -151,12 +151,12 @@ impl Service {
     }
 
     /// Sends a GET request, and returns the status and the JSON body.
-    async fn get(&self, target: &str) -> (u16, serde_json::Value) {
-        let (head, body) = self.http(&format!("GET {target} HTTP/1.1"), "").await;
+    async fn get_json(&self, target: &str) -> (u16, serde_json::Value) {
+        let (head, body) = self.send_http(&format!("GET {target} HTTP/1.1"), "").await;
         (head[9..12].parse().unwrap(), serde_json::from_str(&body).unwrap())
     }
 
-    fn outcomes(&self, api: Api) -> [u64; 5] {
+    fn outcome_counts(&self, api: Api) -> [u64; 5] {
         self.service.metrics().snapshot().requests[api as usize]
     }
 }
@@ -194,7 +194,7 @@ fn summarize(response: &RateLimitResponse) -> (Code, Vec<(Code, u32, u32)>) {
 
 #[tokio::test]
 async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     for left in [2, 1, 0] {
         let response = service
             .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.7")])]))
@@ -228,12 +228,12 @@ async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
         .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.8")])]))
         .await;
     assert_eq!(summarize(&other), (Code::Ok, vec![(Code::Ok, 3, 2)]));
-    assert_eq!(service.outcomes(Api::Envoy), [4, 0, 1, 0, 0]);
+    assert_eq!(service.outcome_counts(Api::Envoy), [4, 0, 1, 0, 0]);
 }
 
 #[tokio::test]
 async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let unlimited = service
         .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.1")])]))
         .await;
@@ -292,7 +292,7 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
 
 #[tokio::test]
 async fn each_descriptor_counts_even_when_another_is_over() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let both = request_for(&[
         descriptor(&[("all", "")]),
         descriptor(&[("path", "/login"), ("address", "a")]),
@@ -318,7 +318,7 @@ async fn each_descriptor_counts_even_when_another_is_over() {
 
 #[tokio::test]
 async fn wildcards_options_and_limits_in_the_request_apply() {
-    let service = Service::start(&format!(
+    let service = TestService::start(&format!(
         "{DOMAIN_YAML}        - {{key: url, value: /api/*/export, share_threshold: true, name: export, windows: [2/year]}}\n        \
          - {{key: vip, rate_limit: {{unit: week, requests_per_unit: 9, replaces: [{{name: export}}]}}}}\n"
     ));
@@ -361,12 +361,12 @@ async fn wildcards_options_and_limits_in_the_request_apply() {
 
 #[tokio::test]
 async fn a_value_that_is_not_utf8_is_limited() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let mut message = request_for(&[descriptor(&[("address", "10.~")])]).encode_to_vec();
     *message.last_mut().unwrap() = 0xff;
     for code in [Code::Ok, Code::OverLimit] {
         let (_, body) = service
-            .call(crate::api::grpc::SHOULD_RATE_LIMIT, message.clone(), None)
+            .call_grpc(crate::api::grpc::SHOULD_RATE_LIMIT, message.clone(), None)
             .await;
         assert_eq!(RateLimitResponse::decode(body).unwrap().overall_code(), code);
     }
@@ -374,7 +374,7 @@ async fn a_value_that_is_not_utf8_is_limited() {
 
 #[tokio::test]
 async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let all = |hits: Option<u64>| RateLimitDescriptor {
         hits_addend: hits.map(|value| UInt64Value { value }),
         ..descriptor(&[("all", "")])
@@ -412,7 +412,7 @@ async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
 
 #[tokio::test]
 async fn a_shadow_limit_counts_but_never_denies() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     for left in [0, 0, 0] {
         let response = service
             .should_rate_limit(&request_for(&[descriptor(&[("watched", "x")])]))
@@ -433,7 +433,7 @@ async fn a_shadow_limit_counts_but_never_denies() {
 
 #[tokio::test]
 async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let all = descriptor(&[("all", "")]);
     let no_domain = RateLimitRequest {
         domain: String::new(),
@@ -447,15 +447,15 @@ async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
             "too many descriptors: got 4097",
         ),
     ] {
-        let (status, message) = service.call_error(&request).await;
+        let (status, message) = service.call_expecting_error(&request).await;
         let message = message.replace("%20", " ");
         assert!(status == "3" && message.contains(words), "{status} {message}");
     }
     let (fields, _) = service
-        .call(crate::api::grpc::SHOULD_RATE_LIMIT, vec![0xff; 40], None)
+        .call_grpc(crate::api::grpc::SHOULD_RATE_LIMIT, vec![0xff; 40], None)
         .await;
     assert_ne!(fields["grpc-status"], "0");
-    assert_eq!(service.outcomes(Api::Envoy), [0, 0, 0, 4, 0]);
+    assert_eq!(service.outcome_counts(Api::Envoy), [0, 0, 0, 4, 0]);
     assert_eq!(
         summarize(&service.should_rate_limit(&request_for(&[all])).await).1,
         [(Code::Ok, 4, 3)]
@@ -466,14 +466,14 @@ async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
 async fn a_call_without_local_tokens_waits_for_them() {
     let yaml =
         format!("sync: {{mode: bounded}}\nbounded: {{wait: 10s, allow_long_windows: true}}\n{DOMAIN_YAML}");
-    let mut service = Service::start(&yaml);
+    let mut service = TestService::start(&yaml);
     let asking = request_for(&[descriptor(&[("all", "")])]);
     let granting = async {
         let short = loop {
             if let Some(short) = service.limiter.counters().take_wanted() {
                 break short;
             }
-            service.wakeups.recv().await.unwrap();
+            service.gossip_wakeups.recv().await.unwrap();
         };
         service.limiter.counters().raise_allowance(short.row, 1);
         service.limiter.waiting().rights_came(short.row, 1);
@@ -522,31 +522,41 @@ async fn a_call_without_local_tokens_waits_for_them() {
 
 #[tokio::test]
 async fn only_health_checks_succeed_without_the_token() {
-    let service =
-        Service::start(&DOMAIN_YAML.replace("listen: 127.0.0.1:0", "listen: 127.0.0.1:0\n  token: secret"));
+    let service = TestService::start(
+        &DOMAIN_YAML.replace("listen: 127.0.0.1:0", "listen: 127.0.0.1:0\n  token: secret"),
+    );
     let message = request_for(&[descriptor(&[("all", "")])]).encode_to_vec();
     for (token, status) in [(None, "16"), (Some("secre"), "16"), (Some("secret"), "0")] {
         let (fields, _) = service
-            .call(crate::api::grpc::SHOULD_RATE_LIMIT, message.clone(), token)
+            .call_grpc(crate::api::grpc::SHOULD_RATE_LIMIT, message.clone(), token)
             .await;
         assert_eq!(fields["grpc-status"], status, "{token:?}");
     }
-    assert_eq!(service.get("/v1/check?domain=edge&entry=all:").await.0, 401);
+    assert_eq!(service.get_json("/v1/check?domain=edge&entry=all:").await.0, 401);
     let authorized = "GET /v1/check?domain=edge&entry=all: HTTP/1.1\r\nAuthorization: Bearer secret";
-    assert!(service.http(authorized, "").await.0.starts_with("HTTP/1.1 200"));
+    assert!(
+        service
+            .send_http(authorized, "")
+            .await
+            .0
+            .starts_with("HTTP/1.1 200")
+    );
     let (fields, health) = service
-        .call(crate::api::grpc::HEALTH_CHECK, Vec::new(), None)
+        .call_grpc(crate::api::grpc::HEALTH_CHECK_PATH, Vec::new(), None)
         .await;
     assert_eq!((fields["grpc-status"].as_str(), &health[..]), ("0", &[8, 1][..]));
     assert_eq!(
-        (service.outcomes(Api::Envoy)[4], service.outcomes(Api::Check)[4]),
+        (
+            service.outcome_counts(Api::Envoy)[4],
+            service.outcome_counts(Api::Check)[4]
+        ),
         (2, 1)
     );
 }
 
 #[tokio::test]
 async fn a_reload_applies_the_new_configuration_and_preserves_counts() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let all = request_for(&[descriptor(&[("all", "")])]);
     assert_eq!(
         summarize(&service.should_rate_limit(&all).await).1,
@@ -590,7 +600,7 @@ proptest! {
 
 #[tokio::test]
 async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_over() {
-    let service = Service::start(DOMAIN_YAML);
+    let service = TestService::start(DOMAIN_YAML);
     let [fresh, full] = ["192.0.2.6", "192.0.2.7"].map(|address| descriptor(&[("address", address)]));
     for _ in 0..4 {
         service
@@ -606,12 +616,12 @@ async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_
 
 #[tokio::test]
 async fn replication_takes_in_small_counts_in_small_batches() {
-    let service = Service::start(&DOMAIN_YAML.replace("[3/month, 5/year]", "[1000000/year]"));
-    for call in 0..crate::decision::envoy_counting::DESCRIPTORS_PER_WAKE / 2 {
+    let service = TestService::start(&DOMAIN_YAML.replace("[3/month, 5/year]", "[1000000/year]"));
+    for call in 0..crate::decision::envoy_counting::DESCRIPTORS_PER_GOSSIP_WAKE / 2 {
         let client = |host| descriptor(&[("address", &format!("172.16.{call}.{host}"))]);
         service
             .should_rate_limit(&request_for(&[1, 2, 3, 4].map(client)))
             .await;
     }
-    assert_eq!(service.wakeups.len(), 2);
+    assert_eq!(service.gossip_wakeups.len(), 2);
 }

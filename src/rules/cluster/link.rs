@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::replica::ReplicaId;
 
-/// The default of `sync.confirmation_wait`, and the cap of [`token_wait`]. Enough for 2.5 round trips between any two regions.
+/// The default of `sync.confirmation_wait`, and the cap of [`token_wait_timeout`]. Enough for 2.5 round trips between any two regions.
 pub const PEER_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The number of round trips that a wait for tokens allows, because a node may have to ask several peers in sequence.
 const TOKEN_WAIT_ROUND_TRIPS: u32 = 4;
@@ -49,6 +49,6 @@ pub enum LinkState {
 
 /// Returns the maximum wait for tokens in bounded mode: `base` plus an allowance for `round_trip`, capped at [`PEER_WAIT_MAX`].
 #[must_use]
-pub fn token_wait(base: Duration, round_trip: Duration) -> Duration {
+pub fn token_wait_timeout(base: Duration, round_trip: Duration) -> Duration {
     (base + round_trip * TOKEN_WAIT_ROUND_TRIPS).min(PEER_WAIT_MAX)
 }

@@ -13,7 +13,7 @@ mod replica;
 mod significance;
 
 pub use frame::{FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, WINDOW_MILLIS_MAX};
-pub use link::{LinkHealth, LinkState, PEER_WAIT_MAX, token_wait};
+pub use link::{LinkHealth, LinkState, PEER_WAIT_MAX, token_wait_timeout};
 pub use mode::{NoSharePolicy, OverflowPolicy, SyncMode};
 pub use replica::{Generation, NodeId, NodeIdError, ReplicaId};
-pub use significance::SendThresholds;
+pub use significance::GossipSendThresholds;

@@ -8,14 +8,14 @@
 /// The thresholds for sending counts to peers: the fraction of the remaining hits that all peers together may leave unsent (α),
 /// and the fraction of a limit below which a row may be withheld (ε).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SendThresholds {
+pub struct GossipSendThresholds {
     /// The fraction of the remaining hits that all peers together may leave unsent (α), in thousandths; 1 to 999.
     pub alpha_permille: u32,
     /// The fraction of a limit below which a row may be withheld (ε), in thousandths; 0 sends every row.
     pub epsilon_permille: u32,
 }
 
-impl Default for SendThresholds {
+impl Default for GossipSendThresholds {
     /// Returns α = 0.2 and ε = 0.01. In simulation, this α costs 34 to 331 datagrams per node and ten-second window, and admits
     /// at most 1.003 times the limit. ε is the error that a partitioned group of nodes adds if it never receives the withheld
     /// rows.
@@ -27,7 +27,7 @@ impl Default for SendThresholds {
     }
 }
 
-impl SendThresholds {
+impl GossipSendThresholds {
     /// Returns whether `unsent` hits are urgent, and must be sent with the decision rather than at the next tick.
     #[must_use]
     pub fn is_due(self, unsent: u64, remaining: u64, replicas: u32) -> bool {

@@ -13,11 +13,11 @@ pub enum CompanionKind {
     Refunds = b'f',
     /// The hits of all holds (provisional charges). Each hold is refunded when its response adds the actual cost to the limit's
     /// own row. For a bucket, the number of holds.
-    Holds = b'h',
+    HeldHits = b'h',
     /// The number of times that the provisional charges (holds) of a key have moved to new rows.
     HoldGeneration = b'g',
     /// The limit that the most recent request supplied. Never replicated.
-    RequestLimit = b'l',
+    CallerSuppliedLimit = b'l',
     /// The level of a token bucket.
     BucketLevel = b't',
     /// Denials that count toward a ban.
@@ -37,9 +37,9 @@ const KIND_SHIFT: u32 = 40;
 impl CompanionKind {
     const ALL: [Self; 9] = [
         Self::Refunds,
-        Self::Holds,
+        Self::HeldHits,
         Self::HoldGeneration,
-        Self::RequestLimit,
+        Self::CallerSuppliedLimit,
         Self::BucketLevel,
         Self::Denials,
         Self::Ban,
@@ -68,7 +68,7 @@ impl RuleId {
     /// Returns the kind of companion row that this ID denotes, if any.
     #[doc(hidden)]
     #[must_use]
-    pub fn companion_kind(self) -> Option<CompanionKind> {
+    pub fn companion_row_kind(self) -> Option<CompanionKind> {
         let tag = self.0 >> KIND_SHIFT;
         if tag >> 8 != COMPANION_ID_PREFIX {
             return None;
@@ -81,7 +81,7 @@ impl RuleId {
     /// Returns whether this ID denotes companion rows, such as refunds, bans or bucket levels, instead of the hits of a window.
     #[must_use]
     pub fn is_companion(self) -> bool {
-        self.companion_kind().is_some()
+        self.companion_row_kind().is_some()
     }
 }
 
@@ -109,7 +109,7 @@ mod tests {
             "773a660405060708"
         );
         for kind in CompanionKind::ALL {
-            assert_eq!(id.companion(kind).companion_kind(), Some(kind));
+            assert_eq!(id.companion(kind).companion_row_kind(), Some(kind));
         }
         assert!(!id.is_companion() && !RuleId::RESETS.is_companion());
     }

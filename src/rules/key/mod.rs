@@ -122,7 +122,7 @@ pub(crate) const FIXED_HASH_KEY: &[u8; 16] = b"weir public hash";
 
 /// Returns the value that spreads the keys of one rule and window over the counter table.
 #[must_use]
-pub fn table_salt(rule: RuleId, window: Window) -> u128 {
+pub fn counter_table_salt(rule: RuleId, window: Window) -> u128 {
     let mut bytes = [0; 24];
     bytes[..8].copy_from_slice(&rule.0.to_le_bytes());
     bytes[8..16].copy_from_slice(&window.start.0.to_le_bytes());
@@ -144,23 +144,23 @@ impl IdentityHasher {
     #[must_use]
     pub fn hash(&self, identity: &Identity<'_>) -> KeyHash {
         let mut hasher = self.hasher;
-        encode(identity, &mut |bytes| hasher.write(bytes));
+        encode_identity(identity, &mut |bytes| hasher.write(bytes));
         KeyHash(hasher.finish128().as_u128())
     }
 }
 
 /// Writes the bytes that are hashed for `identity` to `sink`.
 #[inline]
-fn encode(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
+fn encode_identity(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
     match identity {
         Identity::Several(parts) => encode_parts(parts, sink),
-        one => encode_single(one, sink),
+        one => encode_single_identity(one, sink),
     }
 }
 
 /// Writes a single identity: a tag byte for its kind, then its value.
 #[inline]
-fn encode_single(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
+fn encode_single_identity(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
     let mut tagged = |kind: u8, bytes: &[u8]| {
         sink(&[kind]);
         sink(bytes);
@@ -219,7 +219,7 @@ fn encode_parts(parts: &[Identity<'_>], sink: &mut impl FnMut(&[u8])) {
             length += bytes.len() as u64;
             sink(bytes);
         };
-        encode_single(part, &mut counted);
+        encode_single_identity(part, &mut counted);
         sink(&length.to_le_bytes());
     }
 }
@@ -283,7 +283,7 @@ mod tests {
     use std::collections::HashSet;
 
     use super::*;
-    use crate::RuleIds;
+    use crate::RuleIdHasher;
 
     #[test]
     fn an_address_is_one_client_in_both_of_its_spellings() {
@@ -392,9 +392,12 @@ mod tests {
         let address = hasher.hash(&Identity::Ip("192.0.2.1".parse().unwrap()));
         let reference = SipHasher24::new_with_key(b"0123456789abcdef").hash(&[1, 192, 0, 2, 1]);
         assert_eq!(address.0, reference.as_u128());
-        assert_ne!(RuleIds::new("ab", "c").id("d"), RuleIds::new("a", "bc").id("d"));
+        assert_ne!(
+            RuleIdHasher::new("ab", "c").id("d"),
+            RuleIdHasher::new("a", "bc").id("d")
+        );
         assert_eq!(
-            RuleIds::new("per-client", "ip").id("minute").to_string(),
+            RuleIdHasher::new("per-client", "ip").id("minute").to_string(),
             "4d44dcc91511ab60"
         );
     }

@@ -16,7 +16,7 @@ pub struct FormEncoded<'a>(&'a [u8]);
 impl<'a> FormEncoded<'a> {
     /// Returns the values of all parameters called `name` in `query`. A parameter without a value yields an empty one.
     pub fn parameters(query: &'a str, name: &'a str) -> impl Iterator<Item = Self> {
-        let named = parameters(query).filter(|(found, _)| found.bytes().eq(name.bytes()));
+        let named = parse_parameters(query).filter(|(found, _)| found.bytes().eq(name.bytes()));
         named.map(|(_, value)| value)
     }
 
@@ -34,7 +34,7 @@ impl<'a> FormEncoded<'a> {
             rest = tail;
             Some(match (first, tail) {
                 (b'+', _) => b' ',
-                (b'%', [high, low, after @ ..]) => match (hex(*high), hex(*low)) {
+                (b'%', [high, low, after @ ..]) => match (hex_digit_value(*high), hex_digit_value(*low)) {
                     (Some(high), Some(low)) => {
                         rest = after;
                         high << 4 | low
@@ -68,20 +68,23 @@ impl fmt::Display for FormEncoded<'_> {
 pub fn without_parameter(query: &str, name: &str) -> String {
     let others = query
         .split('&')
-        .filter(|pair| !split(pair).0.bytes().eq(name.bytes()));
+        .filter(|pair| !split_name_value(pair).0.bytes().eq(name.bytes()));
     others.collect::<Vec<_>>().join("&")
 }
 
-fn parameters(query: &str) -> impl Iterator<Item = (FormEncoded<'_>, FormEncoded<'_>)> {
-    query.split('&').filter(|pair| !pair.is_empty()).map(split)
+fn parse_parameters(query: &str) -> impl Iterator<Item = (FormEncoded<'_>, FormEncoded<'_>)> {
+    query
+        .split('&')
+        .filter(|pair| !pair.is_empty())
+        .map(split_name_value)
 }
 
-fn split(pair: &str) -> (FormEncoded<'_>, FormEncoded<'_>) {
+fn split_name_value(pair: &str) -> (FormEncoded<'_>, FormEncoded<'_>) {
     let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
     (FormEncoded(name.as_bytes()), FormEncoded(value.as_bytes()))
 }
 
-fn hex(digit: u8) -> Option<u8> {
+fn hex_digit_value(digit: u8) -> Option<u8> {
     char::from(digit)
         .to_digit(16)
         .and_then(|value| value.try_into().ok())

@@ -15,7 +15,7 @@ pub struct RuleProperties {
     /// Whether this is a tier that uses the counters of its parent rule.
     pub uses_parent_counters: bool,
     /// Whether the tier of each client's last request is replicated.
-    pub tracks_tier: bool,
+    pub replicates_client_tier: bool,
     /// Whether the rule's key is a part of the request that carries credentials.
     pub counts_by_credential: bool,
 }
@@ -31,17 +31,17 @@ pub fn parent_rule_name(rule: &Rule) -> &str {
 
 /// Returns whether the keys of `rule` identify a part of the service, such as a route, instead of a client.
 #[must_use]
-pub fn has_service_key(rule: &Rule) -> bool {
-    is_service_key(&rule.count_by)
+pub fn has_non_client_key(rule: &Rule) -> bool {
+    is_non_client_key(&rule.count_by)
 }
 
-fn is_service_key(count_by: &CountBy) -> bool {
+fn is_non_client_key(count_by: &CountBy) -> bool {
     match count_by {
         CountBy::All | CountBy::Route | CountBy::Upstream | CountBy::Path | CountBy::Method => true,
         CountBy::Combination(combination) => combination.key_parts().iter().all(|part| match part {
-            KeyPart::Basic(part) => is_service_key(part),
-            KeyPart::Model => true,
-            KeyPart::Group | KeyPart::ClientCert => false,
+            KeyPart::CountBy(part) => is_non_client_key(part),
+            KeyPart::LlmModel => true,
+            KeyPart::ConsumerGroup | KeyPart::ClientCert => false,
         }),
         _ => false,
     }

@@ -46,32 +46,32 @@ pub enum CountBy {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CompositeKey {
     all_parts: Box<[KeyPart]>,
-    basic_parts: Box<[CountBy]>,
+    count_by_parts: Box<[CountBy]>,
 }
 
 /// One part of a rate limit key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KeyPart {
     /// A part that is a variant of [`CountBy`].
-    Basic(CountBy),
+    CountBy(CountBy),
     /// A group of the consumer.
-    Group,
+    ConsumerGroup,
     /// The name in the verified client certificate.
     ClientCert,
     /// The model in the body of an LLM request.
-    Model,
+    LlmModel,
 }
 
 impl KeyPart {
     /// The accepted forms that [`CountBy::FORMS`] does not list.
-    const FORMS: [&str; 3] = ["group", "client_cert", "model"];
+    const EXTRA_CONFIG_NAMES: [&str; 3] = ["group", "client_cert", "model"];
 
     fn parse(text: &str) -> Result<Self, RuleError> {
         match text {
-            "group" => Ok(Self::Group),
+            "group" => Ok(Self::ConsumerGroup),
             "client_cert" => Ok(Self::ClientCert),
-            "model" => Ok(Self::Model),
-            _ => CountBy::parse_single(text).map(Self::Basic),
+            "model" => Ok(Self::LlmModel),
+            _ => CountBy::parse_single_part(text).map(Self::CountBy),
         }
     }
 }
@@ -79,10 +79,10 @@ impl KeyPart {
 impl fmt::Display for KeyPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Basic(part) => part.fmt(f),
-            Self::Group => f.write_str("group"),
+            Self::CountBy(part) => part.fmt(f),
+            Self::ConsumerGroup => f.write_str("group"),
             Self::ClientCert => f.write_str("client_cert"),
-            Self::Model => f.write_str("model"),
+            Self::LlmModel => f.write_str("model"),
         }
     }
 }
@@ -94,7 +94,7 @@ impl CompositeKey {
     /// Returns the parts that are variants of [`CountBy`], in order.
     #[must_use]
     pub fn parts(&self) -> &[CountBy] {
-        &self.basic_parts
+        &self.count_by_parts
     }
 
     /// Returns all parts, in order.
@@ -106,7 +106,7 @@ impl CompositeKey {
 
     fn try_new(mut parts: Vec<KeyPart>) -> Result<Self, RuleError> {
         parts.sort_by_cached_key(ToString::to_string);
-        if parts.contains(&KeyPart::Basic(CountBy::All)) {
+        if parts.contains(&KeyPart::CountBy(CountBy::All)) {
             let problem = "`all` cannot be combined with other keys, because it counts all requests together";
             return Err(RuleError(problem.to_owned()));
         }
@@ -122,11 +122,11 @@ impl CompositeKey {
             return Err(RuleError(problem));
         }
         let basic = parts.iter().filter_map(|part| match part {
-            KeyPart::Basic(part) => Some(part.clone()),
-            KeyPart::Group | KeyPart::ClientCert | KeyPart::Model => None,
+            KeyPart::CountBy(part) => Some(part.clone()),
+            KeyPart::ConsumerGroup | KeyPart::ClientCert | KeyPart::LlmModel => None,
         });
         Ok(Self {
-            basic_parts: basic.collect(),
+            count_by_parts: basic.collect(),
             all_parts: parts.into(),
         })
     }
@@ -164,14 +164,14 @@ impl CountBy {
     pub fn key_parts(&self) -> Vec<KeyPart> {
         match self {
             Self::Combination(combination) => combination.key_parts().to_vec(),
-            one => vec![KeyPart::Basic(one.clone())],
+            one => vec![KeyPart::CountBy(one.clone())],
         }
     }
 
     /// Returns whether a request can lack a value for this key.
     #[must_use]
     pub fn may_be_missing(&self) -> bool {
-        matches!(self, Self::Combination(it) if it.all_parts.len() > it.basic_parts.len())
+        matches!(self, Self::Combination(it) if it.all_parts.len() > it.count_by_parts.len())
             || self.parts().iter().any(|part| {
                 matches!(
                     part,
@@ -185,7 +185,7 @@ impl CountBy {
             })
     }
 
-    fn parse_single(text: &str) -> Result<Self, RuleError> {
+    fn parse_single_part(text: &str) -> Result<Self, RuleError> {
         let invalid_name =
             |kind: &str, name: &str| RuleError(format!("invalid {kind} name `{name}` in `{text}`"));
         Ok(match text.split_once(':') {
@@ -217,7 +217,7 @@ impl CountBy {
 
 fn unknown_key_error(text: &str) -> RuleError {
     let similarity = |name: &str| strsim::jaro_winkler(&text.to_ascii_lowercase(), name);
-    let forms = [&CountBy::FORMS[..], &KeyPart::FORMS].concat();
+    let forms = [&CountBy::FORMS[..], &KeyPart::EXTRA_CONFIG_NAMES].concat();
     let nearest = forms
         .iter()
         .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
@@ -263,7 +263,7 @@ impl FromStr for CountBy {
         let parts = text.split('+').map(KeyPart::parse);
         let parts = parts.collect::<Result<Vec<_>, _>>()?;
         match parts.as_slice() {
-            [KeyPart::Basic(one)] => Ok(one.clone()),
+            [KeyPart::CountBy(one)] => Ok(one.clone()),
             _ => CompositeKey::try_new(parts).map(Self::Combination),
         }
     }

@@ -9,9 +9,9 @@ use crate::key::{FIXED_HASH_KEY, RuleId};
 
 /// Derives the IDs of the limits that one rule has or could have.
 #[derive(Clone, Copy, Debug)]
-pub struct RuleIds(SipHasher24);
+pub struct RuleIdHasher(SipHasher24);
 
-impl RuleIds {
+impl RuleIdHasher {
     /// Returns the IDs of `rule`.
     #[must_use]
     pub fn for_rule(rule: &Rule) -> Self {
@@ -44,10 +44,10 @@ impl RuleIds {
     }
 }
 
-impl PartialEq for RuleIds {
+impl PartialEq for RuleIdHasher {
     fn eq(&self, other: &Self) -> bool {
         self.0.finish() == other.0.finish()
     }
 }
 
-impl Eq for RuleIds {}
+impl Eq for RuleIdHasher {}

@@ -68,7 +68,7 @@ impl FromStr for WindowLimit {
     /// Parses `5/minute`, `100/10s`, `1_000_000/hour`, `20/1m30s`, and common variants such as `5 per minute`, `5r/s`, `1k/h`
     /// and `1,000/day`. Also parses the forms in [`LimitKind`].
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        Self::parse_any(text)
+        Self::parse_any_kind(text)
     }
 }
 
@@ -86,7 +86,7 @@ impl WindowLimit {
                 "invalid limit `{text}`: expected HITS/PERIOD, such as `5/minute` or `100/10s`"
             ))
         })?;
-        let (number, unit) = split_unit(hits.trim());
+        let (number, unit) = split_number_and_unit(hits.trim());
         let limit = parse_number(number).and_then(Limit::try_new).ok_or_else(|| {
             let max = Limit::MAX;
             RuleError(format!(
@@ -108,9 +108,9 @@ impl WindowLimit {
 }
 
 /// Splits `hits` into the number and its unit, such as `req`. The unit may be empty.
-fn split_unit(hits: &str) -> (&str, &str) {
-    const UNITS: [&str; 7] = ["r", "req", "reqs", "request", "requests", "hit", "hits"];
-    let unit = UNITS.into_iter().rev().find(|unit| {
+fn split_number_and_unit(hits: &str) -> (&str, &str) {
+    const HIT_UNIT_NAMES: [&str; 7] = ["r", "req", "reqs", "request", "requests", "hit", "hits"];
+    let unit = HIT_UNIT_NAMES.into_iter().rev().find(|unit| {
         let number = hits.strip_suffix(unit);
         number.is_some_and(|number| number.ends_with(|c: char| c.is_ascii_digit() || c == ' ' || c == 'k'))
     });

@@ -162,7 +162,7 @@ impl WindowLimit {
     }
 
     /// Parses the text forms in [`LimitKind`].
-    pub(super) fn parse_any(text: &str) -> Result<Self, RuleError> {
+    pub(super) fn parse_any_kind(text: &str) -> Result<Self, RuleError> {
         let text = text.trim();
         let number = |word: &str| {
             parse_number(word.trim()).ok_or_else(|| {

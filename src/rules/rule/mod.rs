@@ -27,21 +27,21 @@ use crate::cluster::SyncMode;
 use crate::key::{IpPrefixes, RuleId};
 use crate::time::Period;
 
-pub use client_options::{PropertiesByRule, RuleProperties, has_service_key, parent_rule_name};
+pub use client_options::{PropertiesByRule, RuleProperties, has_non_client_key, parent_rule_name};
 pub use count_by::{CompositeKey, CountBy, KeyPart};
 pub use error::RuleError;
 pub use header_style::{HeaderSettings, HeaderStyle};
-pub use ids::RuleIds;
+pub use ids::RuleIdHasher;
 pub use limit::{Hits, Limit, WindowLimit};
 pub use limit_kind::LimitKind;
-pub use money::Money;
-pub use options::{Algorithm, DenialResponse, FailPolicy, RuleOptions};
-pub use request_hits::{RequestHits, StatusRange};
+pub use money::MicroDollars;
+pub use options::{Algorithm, DenialResponse, RuleOptions, SyncFailurePolicy};
+pub use request_hits::{RequestCostSources, StatusRange};
 pub use selector::Selector;
 pub use token_cost::{LlmTokens, Price, TokenCost, is_model_match};
 
 /// The windows of a rule.
-pub type Windows = SmallVec<[WindowLimit; 4]>;
+pub type WindowLimits = SmallVec<[WindowLimit; 4]>;
 
 /// The requests that a rule applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Default)]
@@ -57,7 +57,7 @@ pub enum RuleScope {
 
 /// The policy for a request that lacks the key that a rule counts by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
-pub enum MissingPolicy {
+pub enum MissingKeyPolicy {
     /// Counts the request by the client's address instead, as Kong does.
     #[default]
     Ip,
@@ -89,7 +89,7 @@ pub struct Rule {
     /// The request attribute that the rule counts by.
     pub count_by: CountBy,
     /// The policy for a request that lacks the attribute in `count_by`.
-    pub missing: MissingPolicy,
+    pub missing: MissingKeyPolicy,
     /// The IPv4 prefix length that identifies a client, if it overrides the global setting.
     pub ipv4_prefix: Option<u8>,
     /// The IPv6 prefix length that identifies a client, if it overrides the global setting.
@@ -119,7 +119,7 @@ impl Rule {
             one_of: None,
             overrides: None,
             count_by: CountBy::Ip,
-            missing: MissingPolicy::Ip,
+            missing: MissingKeyPolicy::Ip,
             ipv4_prefix: None,
             ipv6_prefix: None,
             windows: windows.into_iter().collect(),
@@ -132,7 +132,7 @@ impl Rule {
     /// Returns the ID of this rule's counters for `period`.
     #[must_use]
     pub fn id(&self, period: Period) -> RuleId {
-        RuleIds::for_rule(self).id(&period.to_string())
+        RuleIdHasher::for_rule(self).id(&period.to_string())
     }
 
     /// Returns the rule's fixed or sliding windows, without the other kinds of limits.
@@ -189,7 +189,7 @@ impl Rule {
 
 /// The name of a set of mutually exclusive rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum RuleSet<'r> {
+pub enum ExclusiveRuleSetName<'r> {
     /// The rules that have this value in [`Rule::one_of`].
     OneOf(&'r str),
     /// The rule with this name, and its tiers.
@@ -199,10 +199,10 @@ pub enum RuleSet<'r> {
 impl Rule {
     /// Returns the set of mutually exclusive rules that this rule belongs to.
     #[must_use]
-    pub fn set(&self) -> RuleSet<'_> {
+    pub fn set(&self) -> ExclusiveRuleSetName<'_> {
         match &self.one_of {
-            Some(name) => RuleSet::OneOf(name),
-            None => RuleSet::Own(self.overrides.as_ref().unwrap_or(&self.name)),
+            Some(name) => ExclusiveRuleSetName::OneOf(name),
+            None => ExclusiveRuleSetName::Own(self.overrides.as_ref().unwrap_or(&self.name)),
         }
     }
 
@@ -228,7 +228,7 @@ mod tests {
             hits: Hits::try_new(2).unwrap(),
             scope: RuleScope::Routes(vec!["r".into()]),
             only: vec![Selector::Private],
-            missing: MissingPolicy::Deny,
+            missing: MissingKeyPolicy::Deny,
             ..rule.clone()
         };
         assert_eq!(rule.id(Period::Minute), changed.id(Period::Minute));

@@ -7,9 +7,9 @@ use super::{LimitKind, Price, RuleError, WindowLimit};
 
 /// An amount in millionths of a dollar. It is displayed without rounding: `$200`, `$0.05`, `$0.0021`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Money(pub u64);
+pub struct MicroDollars(pub u64);
 
-impl Money {
+impl MicroDollars {
     /// Replaces each amount in the text of a limit or a cost by its hits, so that `$200/month` becomes `200000000/month`.
     ///
     /// # Errors
@@ -40,7 +40,7 @@ impl Money {
 
     /// Returns the text of `limit` with its hits in dollars.
     #[must_use]
-    pub fn limit_text(limit: WindowLimit) -> String {
+    pub fn format_limit_in_dollars(limit: WindowLimit) -> String {
         let (amount, period) = (Self(limit.limit.hits()), limit.period);
         match limit.kind() {
             LimitKind::Window => format!("{amount}/{period}"),
@@ -69,7 +69,7 @@ impl Money {
     }
 }
 
-impl fmt::Display for Money {
+impl fmt::Display for MicroDollars {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (whole, fraction) = (self.0 / Price::UNIT, format!("{:06}", self.0 % Price::UNIT));
         match fraction.trim_end_matches('0') {
@@ -93,23 +93,29 @@ mod tests {
             ("$1/minute burst $2.0021", "1000000/minute burst 2002100"),
             ("20 concurrent", "20 concurrent"),
         ] {
-            assert_eq!(Money::to_hits(money, true).unwrap(), hits);
-            assert_eq!(Money::limit_text(hits.parse().unwrap()), money);
+            assert_eq!(MicroDollars::to_hits(money, true).unwrap(), hits);
+            assert_eq!(
+                MicroDollars::format_limit_in_dollars(hits.parse().unwrap()),
+                money
+            );
         }
         assert_eq!(
-            Money::to_hits("$1,000.5 per day", true).unwrap(),
+            MicroDollars::to_hits("$1,000.5 per day", true).unwrap(),
             "1000500000 per day"
         );
-        assert_eq!(Money::to_hits("$2k", true).unwrap(), "2000000000");
+        assert_eq!(MicroDollars::to_hits("$2k", true).unwrap(), "2000000000");
         for hits in (0..40).map(|power| 3_u64.pow(power)) {
-            assert_eq!(Money::parse(&Money(hits).to_string()[1..]), Some(Money(hits)));
+            assert_eq!(
+                MicroDollars::parse(&MicroDollars(hits).to_string()[1..]),
+                Some(MicroDollars(hits))
+            );
         }
     }
 
     #[test]
     fn dollars_are_rejected_where_hits_are_not_money() {
-        assert_eq!(Money::to_hits("5/day", false).unwrap(), "5/day");
-        Money::to_hits("$5/day", false).unwrap_err();
+        assert_eq!(MicroDollars::to_hits("5/day", false).unwrap(), "5/day");
+        MicroDollars::to_hits("$5/day", false).unwrap_err();
         for text in [
             "$5 concurrent",
             "ban 1m after $5/day",
@@ -123,7 +129,7 @@ mod tests {
             "$1e3",
             "$99999999999999",
         ] {
-            Money::to_hits(text, true).expect_err(text);
+            MicroDollars::to_hits(text, true).expect_err(text);
         }
     }
 }

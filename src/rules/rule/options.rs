@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 
-use super::{HeaderStyle, Hits, RequestHits, Rule, RuleError};
+use super::{HeaderStyle, Hits, RequestCostSources, Rule, RuleError};
 use crate::cluster::{NoSharePolicy, OverflowPolicy, SyncMode};
 
 /// The window algorithm, which determines whether the previous window still counts.
@@ -25,7 +25,7 @@ pub struct RuleOptions {
     /// Whether the rule's windows are fixed or sliding.
     pub algorithm: Algorithm,
     /// The sources of a request's cost, if it varies between requests.
-    pub hits: RequestHits,
+    pub hits: RequestCostSources,
     /// Whether the rule is in shadow mode: it counts and reports, but never denies.
     pub shadow: bool,
     /// The response to denied requests.
@@ -33,12 +33,12 @@ pub struct RuleOptions {
     /// The style of the rate limit headers, if it overrides the node's setting.
     pub headers: Option<HeaderStyle>,
     /// The policy for requests that the rule's sync mode cannot decide.
-    pub fails: FailPolicy,
+    pub fails: SyncFailurePolicy,
 }
 
 /// A rule's overrides of the cluster's settings for requests that its sync mode cannot decide.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct FailPolicy {
+pub struct SyncFailurePolicy {
     /// The policy for requests when the counter table is full.
     pub overflow: Option<OverflowPolicy>,
     /// The policy for requests while this replica has no share of the window's tokens.
@@ -112,7 +112,7 @@ impl RuleOptions {
     /// Returns whether every request costs the rule's fixed number of hits, and the rule is not in shadow mode.
     #[must_use]
     pub fn decides_plainly(&self) -> bool {
-        !self.shadow && self.hits == RequestHits::default()
+        !self.shadow && self.hits == RequestCostSources::default()
     }
 }
 
@@ -120,21 +120,21 @@ impl Rule {
     /// Returns the cost of a request on arrival, capped at the rule's smallest limit.
     #[must_use]
     pub fn hits_of(&self, method: &Method, headers: &HeaderMap) -> Hits {
-        self.hits_on_route(None, method, headers)
+        self.hits_with_route_cost(None, method, headers)
     }
 
     /// Like [`Rule::hits_of`], on a route with the cost `route`. If the method has a cost too, the higher one applies.
     #[doc(hidden)]
     #[must_use]
-    pub fn hits_on_route(&self, route: Option<Hits>, method: &Method, headers: &HeaderMap) -> Hits {
+    pub fn hits_with_route_cost(&self, route: Option<Hits>, method: &Method, headers: &HeaderMap) -> Hits {
         let smallest = self.windows.iter().filter_map(|window| window.cost_max()).min();
-        self.capped_hits(smallest, route, method, headers)
+        self.hits_capped_at_limit(smallest, route, method, headers)
     }
 
-    /// Like [`Rule::hits_on_route`], but caps the cost at `smallest`, the client's smallest limit.
+    /// Like [`Rule::hits_with_route_cost`], but caps the cost at `smallest`, the client's smallest limit.
     #[doc(hidden)]
     #[must_use]
-    pub fn capped_hits(
+    pub fn hits_capped_at_limit(
         &self,
         smallest: Option<u64>,
         route: Option<Hits>,

@@ -11,7 +11,7 @@ use super::limit::Hits;
 
 /// The sources of a request's cost, besides the rule's fixed number of hits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RequestHits {
+pub struct RequestCostSources {
     /// The cost of requests with these methods, which replaces the rule's cost.
     pub by_method: Vec<(Method, Hits)>,
     /// A request header that specifies the cost. It can only raise the cost, because clients can set it.
@@ -28,7 +28,7 @@ pub struct RequestHits {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusRange(RangeInclusive<u16>);
 
-impl RequestHits {
+impl RequestCostSources {
     /// Whether the cost is known only with the response.
     #[must_use]
     pub fn is_known_later(&self) -> bool {
@@ -46,7 +46,7 @@ impl RequestHits {
     #[doc(hidden)]
     #[must_use]
     pub fn response_header_cost(&self, headers: &HeaderMap) -> Option<u64> {
-        header_number(headers, self.response_header.as_ref()?)
+        parse_header_number(headers, self.response_header.as_ref()?)
     }
 
     /// Returns the response header to remove from the response to the client, if any.
@@ -74,7 +74,7 @@ impl RequestHits {
         declared.max(min).min(max)
     }
 
-    /// Like [`RequestHits::by_request`] without a limit. Returns `None` if the header is not a number.
+    /// Like [`RequestCostSources::by_request`] without a limit. Returns `None` if the header is not a number.
     #[doc(hidden)]
     #[must_use]
     pub fn uncapped_cost(&self, rule: Hits, method: &Method, headers: &HeaderMap) -> Option<Hits> {
@@ -100,7 +100,7 @@ impl RequestHits {
 }
 
 /// Returns the integer in the last header called `name`, or `None` if it is not a number. A value beyond 64 bits saturates.
-fn header_number(headers: &HeaderMap, name: &HeaderName) -> Option<u64> {
+fn parse_header_number(headers: &HeaderMap, name: &HeaderName) -> Option<u64> {
     parse_integer(headers.get_all(name).iter().next_back()?.as_bytes())
 }
 
@@ -161,11 +161,11 @@ impl fmt::Display for StatusRange {
 mod tests {
     use super::*;
 
-    fn hits(hits: u32) -> Hits {
+    fn make_hits(hits: u32) -> Hits {
         Hits::try_new(hits).unwrap()
     }
 
-    fn headers(lines: &[&str]) -> HeaderMap {
+    fn parse_headers(lines: &[&str]) -> HeaderMap {
         let name = HeaderName::from_static("x-cost");
         lines
             .iter()
@@ -175,14 +175,14 @@ mod tests {
 
     #[test]
     fn a_request_costs_what_its_method_and_header_say_within_bounds() {
-        let hits_of = RequestHits {
-            by_method: vec![(Method::POST, hits(5))],
+        let hits_of = RequestCostSources {
+            by_method: vec![(Method::POST, make_hits(5))],
             request_header: Some(HeaderName::from_static("x-cost")),
-            ..RequestHits::default()
+            ..RequestCostSources::default()
         };
         let of = |method, lines: &[&str]| {
             hits_of
-                .by_request(hits(2), hits(50), &method, &headers(lines))
+                .by_request(make_hits(2), make_hits(50), &method, &parse_headers(lines))
                 .get()
         };
         assert_eq!([of(Method::GET, &[]), of(Method::POST, &[])], [2, 5]);
@@ -202,13 +202,17 @@ mod tests {
 
     #[test]
     fn a_response_costs_what_it_says_if_its_status_counts() {
-        let hits_of = RequestHits {
+        let hits_of = RequestCostSources {
             response_header: Some(HeaderName::from_static("x-cost")),
             statuses: vec!["401".parse().unwrap(), "5xx".parse().unwrap()],
-            ..RequestHits::default()
+            ..RequestCostSources::default()
         };
         let of = |status: u16, lines: &[&str]| {
-            hits_of.by_response(hits(3), StatusCode::from_u16(status).unwrap(), &headers(lines))
+            hits_of.by_response(
+                make_hits(3),
+                StatusCode::from_u16(status).unwrap(),
+                &parse_headers(lines),
+            )
         };
         let statuses = [200, 400, 401, 402, 499, 500, 599, 600].map(|status| of(status, &[]));
         assert_eq!(statuses, [0, 0, 3, 0, 0, 3, 3, 0]);
@@ -216,11 +220,14 @@ mod tests {
             [of(401, &["70000"]), of(401, &["0"]), of(200, &["70000"])],
             [70_000, 0, 0]
         );
-        let any = RequestHits {
+        let any = RequestCostSources {
             statuses: vec![],
             ..hits_of.clone()
         };
-        assert_eq!(any.by_response(hits(3), StatusCode::OK, &HeaderMap::new()), 3);
+        assert_eq!(
+            any.by_response(make_hits(3), StatusCode::OK, &HeaderMap::new()),
+            3
+        );
     }
 
     #[test]

@@ -159,7 +159,7 @@ fn parse_network(text: &str) -> Option<IpNet> {
 mod tests {
     use super::*;
 
-    fn selector(text: &str) -> Selector {
+    fn parse_selector(text: &str) -> Selector {
         text.parse().unwrap_or_else(|error| panic!("{text}: {error}"))
     }
 
@@ -176,10 +176,13 @@ mod tests {
             "header:x-probe=a:b=c",
             "path:/healthz",
         ] {
-            assert_eq!(selector(text).to_string(), text);
+            assert_eq!(parse_selector(text).to_string(), text);
         }
-        assert_eq!(selector("::ffff:10.1.2.3/104"), selector("10.0.0.0/8"));
-        assert_eq!(selector("10.1.2.3/8"), selector("10.0.0.0/8"));
+        assert_eq!(
+            parse_selector("::ffff:10.1.2.3/104"),
+            parse_selector("10.0.0.0/8")
+        );
+        assert_eq!(parse_selector("10.1.2.3/8"), parse_selector("10.0.0.0/8"));
         for text in [
             "",
             "alice",
@@ -199,15 +202,15 @@ mod tests {
 
     #[test]
     fn a_network_covers_what_lies_in_it() {
-        assert!(selector("10.0.0.0/8").covers(&selector("10.1.0.0/16")));
-        assert!(!selector("10.1.0.0/16").covers(&selector("10.0.0.0/8")));
+        assert!(parse_selector("10.0.0.0/8").covers(&parse_selector("10.1.0.0/16")));
+        assert!(!parse_selector("10.1.0.0/16").covers(&parse_selector("10.0.0.0/8")));
         assert!(
-            selector("private").covers(&selector("192.168.0.7"))
-                && selector("private").covers(&selector("private"))
+            parse_selector("private").covers(&parse_selector("192.168.0.7"))
+                && parse_selector("private").covers(&parse_selector("private"))
         );
         assert!(
-            !selector("private").covers(&selector("group:a"))
-                && !selector("group:a").covers(&selector("group:b"))
+            !parse_selector("private").covers(&parse_selector("group:a"))
+                && !parse_selector("group:a").covers(&parse_selector("group:b"))
         );
     }
 
@@ -220,10 +223,11 @@ mod tests {
             ("path:/a", "path:/b"),
         ] {
             assert!(
-                selector(one).excludes(&selector(other)) && selector(other).excludes(&selector(one)),
+                parse_selector(one).excludes(&parse_selector(other))
+                    && parse_selector(other).excludes(&parse_selector(one)),
                 "{one} {other}"
             );
-            assert!(!selector(one).excludes(&selector(one)), "{one}");
+            assert!(!parse_selector(one).excludes(&parse_selector(one)), "{one}");
         }
         for (one, other) in [
             ("10.0.0.0/8", "10.1.0.0/16"),
@@ -233,7 +237,8 @@ mod tests {
             ("header:x=a", "header:x=b"),
         ] {
             assert!(
-                !selector(one).excludes(&selector(other)) && !selector(other).excludes(&selector(one)),
+                !parse_selector(one).excludes(&parse_selector(other))
+                    && !parse_selector(other).excludes(&parse_selector(one)),
                 "{one} {other}"
             );
         }

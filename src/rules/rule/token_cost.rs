@@ -21,9 +21,9 @@ pub struct LlmTokens {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenCost {
     /// One hit for each token, except for cache reads.
-    PerToken,
+    OneHitPerToken,
     /// One hit for each millionth of the currency. The keys are prefixes of model names, with an optional `*`.
-    Priced(BTreeMap<String, Price>),
+    PricedByModel(BTreeMap<String, Price>),
 }
 
 /// The prices of one model for a million tokens, in millionths of the currency.
@@ -38,23 +38,23 @@ pub struct Price {
 
 impl TokenCost {
     /// The maximum length of a model name that is compared and logged. Real names have up to about 70 bytes.
-    pub const MODEL_BYTES_MAX: usize = 96;
+    pub const MODEL_NAME_BYTES_MAX: usize = 96;
 
     /// Returns whether its hits are millionths of a dollar.
     #[must_use]
     pub fn is_money(&self) -> bool {
-        matches!(self, Self::Priced(_))
+        matches!(self, Self::PricedByModel(_))
     }
 
     /// Returns the hits for one request, given its tokens per model. Also returns the name of a model without its own price, if
     /// any. The sum is rounded up once, so that no request with a price is free.
     #[must_use]
-    pub fn hits<'p>(&self, parts: &'p [(String, LlmTokens)]) -> (u64, Option<&'p str>) {
+    pub fn hits_and_unpriced_model<'p>(&self, parts: &'p [(String, LlmTokens)]) -> (u64, Option<&'p str>) {
         let (mut millionths, mut unpriced) = (0_u128, None);
         for (model, tokens) in parts {
             let (price, is_exact) = match self {
-                Self::PerToken => (Price::HIT_PER_TOKEN, true),
-                Self::Priced(prices) => find_price(prices, model),
+                Self::OneHitPerToken => (Price::HIT_PER_TOKEN, true),
+                Self::PricedByModel(prices) => find_price(prices, model),
             };
             millionths = millionths.saturating_add(price.cost(*tokens));
             unpriced = unpriced.or((!is_exact).then_some(model.as_str()));
@@ -137,7 +137,7 @@ impl Price {
 mod tests {
     use super::*;
 
-    fn tokens([input, cache_read, cache_write, output]: [u64; 4]) -> LlmTokens {
+    fn make_llm_tokens([input, cache_read, cache_write, output]: [u64; 4]) -> LlmTokens {
         LlmTokens {
             input,
             cache_read,
@@ -146,12 +146,13 @@ mod tests {
         }
     }
 
-    fn hits(cost: &TokenCost, used: [u64; 4], model: &str) -> u64 {
-        cost.hits(&[(model.to_owned(), tokens(used))]).0
+    fn hits_for_usage(cost: &TokenCost, used: [u64; 4], model: &str) -> u64 {
+        cost.hits_and_unpriced_model(&[(model.to_owned(), make_llm_tokens(used))])
+            .0
     }
 
     /// Prices are in thousandths of the currency.
-    fn priced(models: &[(&str, [u64; 4])]) -> TokenCost {
+    fn make_priced_cost(models: &[(&str, [u64; 4])]) -> TokenCost {
         let price = |[input, cache_read, cache_write, output]: [u64; 4]| Price {
             input,
             cache_read,
@@ -160,34 +161,38 @@ mod tests {
         };
         let entry =
             |(name, prices): &(&str, [u64; 4])| (name.to_string(), price(prices.map(|one| one * 1000)));
-        TokenCost::Priced(models.iter().map(entry).collect())
+        TokenCost::PricedByModel(models.iter().map(entry).collect())
     }
 
     #[test]
     fn a_count_of_tokens_excludes_cache_reads() {
-        assert_eq!(hits(&TokenCost::PerToken, [1, 20, 300, 4000], ""), 4301);
+        assert_eq!(
+            hits_for_usage(&TokenCost::OneHitPerToken, [1, 20, 300, 4000], ""),
+            4301
+        );
     }
 
     #[test]
     fn the_longest_prefix_selects_the_price_and_other_models_pay_the_highest_of_each_kind() {
-        let cost = priced(&[("a", [2000, 200, 2500, 10_000]), ("a-é", [500, 500, 500, 20_000])]);
-        let hits = ["a", "a-", "a-è", "a-é-1", "b", ""].map(|model| hits(&cost, [1000, 100, 10, 1], model));
+        let cost = make_priced_cost(&[("a", [2000, 200, 2500, 10_000]), ("a-é", [500, 500, 500, 20_000])]);
+        let hits = ["a", "a-", "a-è", "a-é-1", "b", ""]
+            .map(|model| hits_for_usage(&cost, [1000, 100, 10, 1], model));
         assert_eq!(hits, [2055, 2055, 2055, 575, 2095, 2095]);
     }
 
     #[test]
     fn a_cost_is_rounded_up_once_and_does_not_overflow() {
-        let cost = priced(&[("a", [250; 4]), ("b", [1_000_000_000; 4])]);
-        let found = [[0; 4], [1, 0, 0, 0], [1; 4], [2, 1, 1, 1]].map(|used| hits(&cost, used, "a"));
+        let cost = make_priced_cost(&[("a", [250; 4]), ("b", [1_000_000_000; 4])]);
+        let found = [[0; 4], [1, 0, 0, 0], [1; 4], [2, 1, 1, 1]].map(|used| hits_for_usage(&cost, used, "a"));
         assert_eq!(found, [0, 1, 1, 2]);
-        assert_eq!(hits(&cost, [u64::MAX; 4], "b"), u64::MAX);
-        let parts = ["a", "a", "b"].map(|model| (model.to_owned(), tokens([1, 0, 0, 0])));
-        assert_eq!(cost.hits(&parts).0, 1_000_001);
+        assert_eq!(hits_for_usage(&cost, [u64::MAX; 4], "b"), u64::MAX);
+        let parts = ["a", "a", "b"].map(|model| (model.to_owned(), make_llm_tokens([1, 0, 0, 0])));
+        assert_eq!(cost.hits_and_unpriced_model(&parts).0, 1_000_001);
     }
 
     #[test]
     fn a_price_is_a_fallback_unless_it_names_the_model_a_snapshot_of_it_or_a_pattern() {
-        let cost = priced(&[("a-4", [1000; 4]), ("b*", [2000; 4]), ("b-1", [3000; 4])]);
+        let cost = make_priced_cost(&[("a-4", [1000; 4]), ("b*", [2000; 4]), ("b-1", [3000; 4])]);
         for (models, expected, is_fallback) in [
             ("a-4 a-4-2026-01-01 a-4@20260101 a-4-001 a-4-latest", 1, false),
             ("a-4-pro a-4.1 a-4-5 a-4-5-20260101 a-4000 a-4-2026-pro", 1, true),
@@ -196,9 +201,9 @@ mod tests {
             ("vendor/a-4 a ", 3, true),
         ] {
             for model in models.split(' ') {
-                let parts = [(model.to_owned(), tokens([1, 0, 0, 0]))];
+                let parts = [(model.to_owned(), make_llm_tokens([1, 0, 0, 0]))];
                 assert_eq!(
-                    cost.hits(&parts),
+                    cost.hits_and_unpriced_model(&parts),
                     (expected, is_fallback.then_some(model)),
                     "{model}"
                 );

@@ -19,7 +19,7 @@ use super::zone::Zone;
 use crate::rule::RuleError;
 
 /// The first byte of a packed billing period.
-const PACKED_TAG: u8 = 0xca;
+const PACKED_PERIOD_TAG: u8 = 0xca;
 const START_DAY_MARKER: &str = "-from-";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ enum Unit {
 pub(super) struct BillingPeriod {
     unit: Unit,
     /// The day on which a month starts, from 1 to 31; 1 for other units.
-    first_day: i8,
+    start_day_of_month: i8,
     zone: Zone,
 }
 
@@ -47,7 +47,7 @@ impl BillingPeriod {
     const fn utc(unit: Unit) -> Self {
         Self {
             unit,
-            first_day: 1,
+            start_day_of_month: 1,
             zone: Zone::UTC,
         }
     }
@@ -58,12 +58,13 @@ impl BillingPeriod {
         let Period::Every(packed) = period else {
             return None;
         };
-        let [PACKED_TAG, 0, 0, 0, unit, first_day @ 1..=31, high, low] = packed.get().to_be_bytes() else {
+        let [PACKED_PERIOD_TAG, 0, 0, 0, unit, first_day @ 1..=31, high, low] = packed.get().to_be_bytes()
+        else {
             return None;
         };
         Some(Self {
             unit: *[Unit::Day, Unit::Week, Unit::Month, Unit::Year].get(usize::from(unit))?,
-            first_day: i8::try_from(first_day).ok()?,
+            start_day_of_month: i8::try_from(first_day).ok()?,
             zone: Zone::from_index(u16::from_be_bytes([high, low]))?,
         })
     }
@@ -71,14 +72,14 @@ impl BillingPeriod {
     /// Packs this into a [`Period`]. UTC days, months and years become their own variants, so that both spellings share
     /// counters.
     pub(super) fn pack(self) -> Period {
-        match (self.unit, self.first_day, self.zone) {
+        match (self.unit, self.start_day_of_month, self.zone) {
             (Unit::Day, _, Zone::UTC) => Period::Day,
             (Unit::Month, 1, Zone::UTC) => Period::Month,
             (Unit::Year, _, Zone::UTC) => Period::Year,
             (unit, first_day, zone) => {
                 let [high, low] = zone.index().to_be_bytes();
                 let day = first_day.unsigned_abs();
-                let bytes = [PACKED_TAG, 0, 0, 0, unit as u8, day, high, low];
+                let bytes = [PACKED_PERIOD_TAG, 0, 0, 0, unit as u8, day, high, low];
                 Period::Every(NonZeroU64::new(u64::from_be_bytes(bytes)).expect("the tag is not zero"))
             }
         }
@@ -118,13 +119,13 @@ impl BillingPeriod {
         };
         Ok(Self {
             unit,
-            first_day,
+            start_day_of_month: first_day,
             zone: Zone::from_name(zone)?,
         })
     }
 
     /// Returns the same unit in UTC, without a start day.
-    pub(super) fn unqualified(self) -> Period {
+    pub(super) fn plain_utc_period(self) -> Period {
         Self::utc(self.unit).pack()
     }
 
@@ -148,12 +149,12 @@ impl BillingPeriod {
         let latest = Timestamp::MAX.as_millisecond() - 3 * 86_400_000;
         let millis = i64::try_from(at.0).unwrap_or(latest).min(latest);
         let instant = Timestamp::from_millisecond(millis).expect("clamped to the calendar's range");
-        let mut first = self.first_date(self.zone.rules().to_datetime(instant).date());
-        let mut start = self.midnight(first).unwrap_or(UnixMillis(0));
+        let mut first = self.window_start_date(self.zone.rules().to_datetime(instant).date());
+        let mut start = self.start_of_day(first).unwrap_or(UnixMillis(0));
         // Usually one iteration. A clock that is set back across midnight shows a date whose window has already ended.
         while let Some((next, end)) = self
-            .next_date(first)
-            .and_then(|next| Some((next, self.midnight(next)?)))
+            .next_window_start_date(first)
+            .and_then(|next| Some((next, self.start_of_day(next)?)))
         {
             if at < end {
                 return Window { start, end };
@@ -167,33 +168,33 @@ impl BillingPeriod {
     }
 
     /// The first date of the window that contains `date`.
-    fn first_date(self, date: Date) -> Date {
+    fn window_start_date(self, date: Date) -> Date {
         match self.unit {
             Unit::Day => date,
             Unit::Week => date.saturating_sub(i64::from(date.weekday().to_monday_zero_offset()).days()),
-            Unit::Month if self.start_in_month(date) <= date => self.start_in_month(date),
-            Unit::Month => self.start_in_month(date.first_of_month().saturating_sub(1.days())),
+            Unit::Month if self.start_date_in_month(date) <= date => self.start_date_in_month(date),
+            Unit::Month => self.start_date_in_month(date.first_of_month().saturating_sub(1.days())),
             Unit::Year => date.first_of_year(),
         }
     }
 
     /// The first date of the window after the one that starts on `first`.
-    fn next_date(self, first: Date) -> Option<Date> {
+    fn next_window_start_date(self, first: Date) -> Option<Date> {
         match self.unit {
             Unit::Day => first.tomorrow().ok(),
             Unit::Week => first.checked_add(7.days()).ok(),
-            Unit::Month => Some(self.start_in_month(first.last_of_month().tomorrow().ok()?)),
+            Unit::Month => Some(self.start_date_in_month(first.last_of_month().tomorrow().ok()?)),
             Unit::Year => first.last_of_year().tomorrow().ok(),
         }
     }
 
     /// The start day in the month of `date`, or that month's last day if it is too short.
-    fn start_in_month(self, date: Date) -> Date {
-        Date::new(date.year(), date.month(), self.first_day).unwrap_or_else(|_| date.last_of_month())
+    fn start_date_in_month(self, date: Date) -> Date {
+        Date::new(date.year(), date.month(), self.start_day_of_month).unwrap_or_else(|_| date.last_of_month())
     }
 
     /// The start of `date`, but not before the Unix epoch.
-    fn midnight(self, date: Date) -> Option<UnixMillis> {
+    fn start_of_day(self, date: Date) -> Option<UnixMillis> {
         let millis = self.zone.start_of_day(date)?.as_millisecond();
         Some(UnixMillis(u64::try_from(millis).unwrap_or(0)))
     }
@@ -208,8 +209,8 @@ impl fmt::Display for BillingPeriod {
             Unit::Month => "month",
             Unit::Year => "year",
         })?;
-        if self.first_day != 1 {
-            write!(f, "{START_DAY_MARKER}{}", self.first_day)?;
+        if self.start_day_of_month != 1 {
+            write!(f, "{START_DAY_MARKER}{}", self.start_day_of_month)?;
         }
         if self.zone != Zone::UTC {
             write!(f, "@{}", self.zone.name())?;

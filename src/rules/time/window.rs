@@ -44,13 +44,13 @@ pub struct Window {
     pub end: UnixMillis,
 }
 
-const SECOND: u64 = 1000;
-const MINUTE: u64 = 60 * SECOND;
-const HOUR: u64 = 60 * MINUTE;
-const DAY: u64 = 24 * HOUR;
+const MILLIS_PER_SECOND: u64 = 1000;
+const MILLIS_PER_MINUTE: u64 = 60 * MILLIS_PER_SECOND;
+const MILLIS_PER_HOUR: u64 = 60 * MILLIS_PER_MINUTE;
+const MILLIS_PER_DAY: u64 = 24 * MILLIS_PER_HOUR;
 
 /// The calendar units and their names, shortest first.
-const UNITS: [(&str, Period); 6] = [
+const PERIODS_BY_UNIT_NAME: [(&str, Period); 6] = [
     ("second", Period::Second),
     ("minute", Period::Minute),
     ("hour", Period::Hour),
@@ -73,10 +73,10 @@ impl Period {
             return None;
         }
         match u64::try_from(length.as_millis()).ok()? {
-            SECOND => Some(Self::Second),
-            MINUTE => Some(Self::Minute),
-            HOUR => Some(Self::Hour),
-            DAY => Some(Self::Day),
+            MILLIS_PER_SECOND => Some(Self::Second),
+            MILLIS_PER_MINUTE => Some(Self::Minute),
+            MILLIS_PER_HOUR => Some(Self::Hour),
+            MILLIS_PER_DAY => Some(Self::Day),
             other => NonZeroU64::new(other).map(Self::Every),
         }
     }
@@ -85,10 +85,10 @@ impl Period {
     #[must_use]
     pub fn window_at(self, at: UnixMillis) -> Window {
         match self {
-            Self::Second => aligned_window(at, SECOND),
-            Self::Minute => aligned_window(at, MINUTE),
-            Self::Hour => aligned_window(at, HOUR),
-            Self::Day => aligned_window(at, DAY),
+            Self::Second => aligned_window(at, MILLIS_PER_SECOND),
+            Self::Minute => aligned_window(at, MILLIS_PER_MINUTE),
+            Self::Hour => aligned_window(at, MILLIS_PER_HOUR),
+            Self::Day => aligned_window(at, MILLIS_PER_DAY),
             Self::Month => BillingPeriod::MONTH.window_at(at),
             Self::Year => BillingPeriod::YEAR.window_at(at),
             Self::Every(length) => match BillingPeriod::unpack(self) {
@@ -109,7 +109,7 @@ impl Period {
     #[inline]
     #[must_use]
     pub fn unqualified(self) -> Self {
-        BillingPeriod::unpack(self).map_or(self, BillingPeriod::unqualified)
+        BillingPeriod::unpack(self).map_or(self, BillingPeriod::plain_utc_period)
     }
 
     /// A hash of the time zone's rules, or `None` in UTC. Nodes with different hashes may disagree on window boundaries.
@@ -128,12 +128,12 @@ impl Period {
     #[must_use]
     pub fn nominal(self) -> Duration {
         Duration::from_millis(match self {
-            Self::Second => SECOND,
-            Self::Minute => MINUTE,
-            Self::Hour => HOUR,
-            Self::Day => DAY,
-            Self::Month => 30 * DAY,
-            Self::Year => 365 * DAY,
+            Self::Second => MILLIS_PER_SECOND,
+            Self::Minute => MILLIS_PER_MINUTE,
+            Self::Hour => MILLIS_PER_HOUR,
+            Self::Day => MILLIS_PER_DAY,
+            Self::Month => 30 * MILLIS_PER_DAY,
+            Self::Year => 365 * MILLIS_PER_DAY,
             Self::Every(length) => match BillingPeriod::unpack(self) {
                 Some(calendar) => return calendar.nominal_length(),
                 None => length.get(),
@@ -153,7 +153,7 @@ impl Window {
 /// The name of the unit (`minute`), or the length as a duration without spaces (`1m30s`).
 impl fmt::Display for Period {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some((name, _)) = UNITS.iter().find(|(_, unit)| unit == self) {
+        if let Some((name, _)) = PERIODS_BY_UNIT_NAME.iter().find(|(_, unit)| unit == self) {
             return f.write_str(name);
         }
         if let Some(calendar) = BillingPeriod::unpack(*self) {
@@ -173,7 +173,13 @@ impl fmt::Display for DurationText {
             return f.write_str("0s");
         }
         let mut rest = self.0.as_nanos();
-        let units = [(DAY, "d"), (HOUR, "h"), (MINUTE, "m"), (SECOND, "s"), (1, "ms")];
+        let units = [
+            (MILLIS_PER_DAY, "d"),
+            (MILLIS_PER_HOUR, "h"),
+            (MILLIS_PER_MINUTE, "m"),
+            (MILLIS_PER_SECOND, "s"),
+            (1, "ms"),
+        ];
         let units = units.map(|(millis, name)| (u128::from(millis) * 1_000_000, name));
         for (length, name) in units.into_iter().chain([(1_000, "us"), (1, "ns")]) {
             if rest >= length {
@@ -195,7 +201,7 @@ impl FromStr for Period {
             return BillingPeriod::parse(text).map(BillingPeriod::pack);
         }
         if text.starts_with(|c: char| c.is_ascii_digit()) {
-            return parse_length(text);
+            return parse_period_length(text);
         }
         let lower = text.to_ascii_lowercase();
         let stem = lower.strip_suffix('s').filter(|unit| !unit.is_empty());
@@ -214,11 +220,11 @@ impl FromStr for Period {
             "w" | "wk" | "week" => return Ok(BillingPeriod::WEEK.pack()),
             _ => {}
         }
-        if let Some((_, unit)) = UNITS.iter().find(|(name, _)| *name == singular) {
+        if let Some((_, unit)) = PERIODS_BY_UNIT_NAME.iter().find(|(name, _)| *name == singular) {
             return Ok(*unit);
         }
         let similarity = |name: &str| strsim::jaro_winkler(&lower, name);
-        let names = || UNITS.iter().map(|(name, _)| *name).chain(["week"]);
+        let names = || PERIODS_BY_UNIT_NAME.iter().map(|(name, _)| *name).chain(["week"]);
         let nearest = names()
             .find(|name| !lower.is_empty() && name.starts_with(&lower))
             .or_else(|| names().max_by(|a, b| similarity(a).total_cmp(&similarity(b))))
@@ -231,7 +237,7 @@ impl FromStr for Period {
     }
 }
 
-fn parse_length(text: &str) -> Result<Period, RuleError> {
+fn parse_period_length(text: &str) -> Result<Period, RuleError> {
     // humantime would parse a month as 30.44 days, which users do not expect.
     let calendar = text.split(|c: char| !c.is_ascii_alphabetic()).find(|unit| {
         *unit == "M" || *unit == "y" || *unit == "yr" || unit.starts_with("mon") || unit.starts_with("year")
@@ -268,35 +274,49 @@ mod tests {
 
     use super::*;
 
-    fn at(text: &str) -> UnixMillis {
+    fn parse_timestamp(text: &str) -> UnixMillis {
         let timestamp: Timestamp = text.parse().unwrap();
         UnixMillis(timestamp.as_millisecond().unsigned_abs())
     }
 
-    fn window(start: &str, end: &str) -> Window {
+    fn parse_window(start: &str, end: &str) -> Window {
         Window {
-            start: at(start),
-            end: at(end),
+            start: parse_timestamp(start),
+            end: parse_timestamp(end),
         }
     }
 
     #[test]
     fn calendar_windows_follow_the_calendar_through_leap_years_and_year_ends() {
-        let leap = window("2024-02-01T00:00:00Z", "2024-03-01T00:00:00Z");
-        assert_eq!(Period::Month.window_at(at("2024-02-29T23:59:59.999Z")), leap);
+        let leap = parse_window("2024-02-01T00:00:00Z", "2024-03-01T00:00:00Z");
+        assert_eq!(
+            Period::Month.window_at(parse_timestamp("2024-02-29T23:59:59.999Z")),
+            leap
+        );
         assert_eq!(Period::Month.window_at(leap.start), leap);
         assert_ne!(Period::Month.window_at(leap.end), leap);
-        let common = window("2100-02-01T00:00:00Z", "2100-03-01T00:00:00Z");
+        let common = parse_window("2100-02-01T00:00:00Z", "2100-03-01T00:00:00Z");
         assert_eq!(common.end.since(common.start), Duration::from_secs(28 * 86_400));
-        assert_eq!(Period::Month.window_at(at("2100-02-28T12:00:00Z")), common);
-        let december = window("2025-12-01T00:00:00Z", "2026-01-01T00:00:00Z");
-        assert_eq!(Period::Month.window_at(at("2025-12-31T23:59:59.999Z")), december);
-        let year = window("2024-01-01T00:00:00Z", "2025-01-01T00:00:00Z");
-        assert_eq!(Period::Year.window_at(at("2024-12-31T23:59:59.999Z")), year);
+        assert_eq!(
+            Period::Month.window_at(parse_timestamp("2100-02-28T12:00:00Z")),
+            common
+        );
+        let december = parse_window("2025-12-01T00:00:00Z", "2026-01-01T00:00:00Z");
+        assert_eq!(
+            Period::Month.window_at(parse_timestamp("2025-12-31T23:59:59.999Z")),
+            december
+        );
+        let year = parse_window("2024-01-01T00:00:00Z", "2025-01-01T00:00:00Z");
+        assert_eq!(
+            Period::Year.window_at(parse_timestamp("2024-12-31T23:59:59.999Z")),
+            year
+        );
         assert_eq!(year.end.since(year.start), Period::MAX);
         assert_eq!(
-            Period::Day.window_at(at("2024-02-29T23:59:59.999Z")).end,
-            at("2024-03-01T00:00:00Z")
+            Period::Day
+                .window_at(parse_timestamp("2024-02-29T23:59:59.999Z"))
+                .end,
+            parse_timestamp("2024-03-01T00:00:00Z")
         );
     }
 
@@ -348,8 +368,8 @@ mod tests {
         assert!(error.0.contains("expected `second`"), "{error}");
     }
 
-    fn period() -> impl Strategy<Value = Period> {
-        let units = proptest::sample::select(UNITS.map(|(_, unit)| unit).to_vec());
+    fn arbitrary_period() -> impl Strategy<Value = Period> {
+        let units = proptest::sample::select(PERIODS_BY_UNIT_NAME.map(|(_, unit)| unit).to_vec());
         let every = prop_oneof![100u64..40_000_000, 100u64..31_622_400_000]
             .prop_filter_map("a unit", |millis| {
                 Period::try_every(Duration::from_millis(millis))
@@ -359,7 +379,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn windows_tile_time_without_gap_or_overlap(period in period(), now in 0u64..253_000_000_000_000) {
+        fn windows_tile_time_without_gap_or_overlap(period in arbitrary_period(), now in 0u64..253_000_000_000_000) {
             let window = period.window_at(UnixMillis(now));
             prop_assert!(window.contains(UnixMillis(now)));
             prop_assert_eq!(period.window_at(window.start), window);
@@ -370,12 +390,12 @@ mod tests {
         }
 
         #[test]
-        fn a_period_reads_back_from_its_text(period in period()) {
+        fn a_period_reads_back_from_its_text(period in arbitrary_period()) {
             prop_assert_eq!(period.to_string().parse(), Ok(period));
         }
 
         #[test]
-        fn no_instant_panics(period in period(), now in any::<u64>()) {
+        fn no_instant_panics(period in arbitrary_period(), now in any::<u64>()) {
             let window = period.window_at(UnixMillis(now));
             prop_assert!(window.start < window.end || now == u64::MAX);
         }

@@ -34,9 +34,9 @@ static ZONES: LazyLock<Vec<ZoneEntry>> = LazyLock::new(|| {
 });
 
 /// The fingerprint starts at 2026-01-01 (in Unix seconds), so it ignores corrections to earlier history.
-const FINGERPRINT_FROM_SECONDS: i64 = 1_767_225_600;
+const FINGERPRINT_START_UNIX_SECONDS: i64 = 1_767_225_600;
 /// The number of offset transitions in a fingerprint: fifty years of daylight saving time.
-const FINGERPRINT_TRANSITIONS: usize = 100;
+const FINGERPRINT_TRANSITIONS_MAX: usize = 100;
 
 impl Zone {
     pub(super) const UTC: Self = Self(0);
@@ -47,7 +47,7 @@ impl Zone {
             return Ok(Self::UTC);
         }
         let zone = Self::all().find(|zone| zone.name().eq_ignore_ascii_case(name));
-        let zone = zone.ok_or_else(|| unknown_zone(name))?;
+        let zone = zone.ok_or_else(|| unknown_zone_error(name))?;
         zone.rules();
         Ok(zone)
     }
@@ -92,8 +92,8 @@ impl Zone {
 
     /// A hash of the zone's current and future UTC offsets.
     pub(super) fn fingerprint(self) -> u64 {
-        let from = Timestamp::from_second(FINGERPRINT_FROM_SECONDS).expect("2026 is in range");
-        let transitions = self.rules().following(from).take(FINGERPRINT_TRANSITIONS);
+        let from = Timestamp::from_second(FINGERPRINT_START_UNIX_SECONDS).expect("2026 is in range");
+        let transitions = self.rules().following(from).take(FINGERPRINT_TRANSITIONS_MAX);
         let mut hasher = SipHasher13::new();
         for at in std::iter::once(from).chain(transitions.map(|transition| transition.timestamp())) {
             hasher.write(&at.as_second().to_le_bytes());
@@ -103,7 +103,7 @@ impl Zone {
     }
 }
 
-fn unknown_zone(name: &str) -> RuleError {
+fn unknown_zone_error(name: &str) -> RuleError {
     let lower = name.to_ascii_lowercase().replace(' ', "_");
     let similarity = |known: &str| {
         let known = known.to_ascii_lowercase();

@@ -20,17 +20,17 @@ pub(crate) struct RowAdmission {
     pub(crate) limit: u64,
     pub(crate) hits: u64,
     /// Whether the node decided in bounded mode.
-    pub(crate) is_bounded: bool,
+    pub(crate) decided_in_bounded_mode: bool,
     /// Whether the node started after the last mode switch.
-    pub(crate) started_after_switch: bool,
+    pub(crate) node_started_after_mode_switch: bool,
 }
 
 /// The hits admitted for one row, in bounded mode and in other modes.
 #[derive(Clone, Copy, Debug, Default)]
 struct RowTotals {
-    bounded_hits: u64,
-    unbounded_hits: u64,
-    is_exempt: bool,
+    bounded_mode_hits: u64,
+    other_mode_hits: u64,
+    is_exempt_from_check: bool,
 }
 
 /// Sums the admissions of all nodes, and checks them against the limit.
@@ -38,9 +38,9 @@ struct RowTotals {
 pub(crate) struct LimitChecker {
     rows: BTreeMap<RowKey, RowTotals>,
     /// The time after which new windows may be decided in other modes.
-    unbounded_from: Option<UnixMillis>,
+    other_modes_allowed_after: Option<UnixMillis>,
     /// The time after which new windows must be decided in bounded mode, by the nodes that know of the switch.
-    bounded_from: Option<UnixMillis>,
+    bounded_mode_required_after: Option<UnixMillis>,
     /// The number of admissions checked.
     pub(crate) admissions_checked: u64,
     /// The number of rows that reached exactly their limit.
@@ -49,32 +49,37 @@ pub(crate) struct LimitChecker {
 
 impl LimitChecker {
     /// Records a switch away from bounded mode at `now`, by the clock of the node that received the command.
-    pub(crate) fn record_unbounded_switch(&mut self, now: UnixMillis) {
-        self.unbounded_from.get_or_insert(now);
+    pub(crate) fn record_switch_from_bounded(&mut self, now: UnixMillis) {
+        self.other_modes_allowed_after.get_or_insert(now);
     }
 
     /// Records a switch to bounded mode, for windows that start after `from`.
-    pub(crate) fn record_bounded_switch(&mut self, from: UnixMillis) {
-        self.bounded_from = self.bounded_from.max(Some(from));
+    pub(crate) fn record_switch_to_bounded(&mut self, from: UnixMillis) {
+        self.bounded_mode_required_after = self.bounded_mode_required_after.max(Some(from));
     }
 
     /// Records an admission, and fails if it exceeds the limit.
-    pub(crate) fn check(&mut self, admission: &RowAdmission) -> Result<(), String> {
+    pub(crate) fn check_admission(&mut self, admission: &RowAdmission) -> Result<(), String> {
         let RowAdmission { row, limit, hits, .. } = *admission;
         let totals = self.rows.entry(row).or_default();
-        if admission.is_bounded {
-            totals.bounded_hits += hits;
+        if admission.decided_in_bounded_mode {
+            totals.bounded_mode_hits += hits;
         } else {
-            totals.unbounded_hits += hits;
-            let after_switch = self.unbounded_from.is_some_and(|from| row.window.start > from);
-            let before_switch = self.bounded_from.is_some_and(|from| row.window.start <= from);
-            totals.is_exempt |= admission.started_after_switch || after_switch || before_switch;
+            totals.other_mode_hits += hits;
+            let after_switch = self
+                .other_modes_allowed_after
+                .is_some_and(|from| row.window.start > from);
+            let before_switch = self
+                .bounded_mode_required_after
+                .is_some_and(|from| row.window.start <= from);
+            totals.is_exempt_from_check |=
+                admission.node_started_after_mode_switch || after_switch || before_switch;
         }
-        if totals.bounded_hits == 0 || totals.is_exempt {
+        if totals.bounded_mode_hits == 0 || totals.is_exempt_from_check {
             return Ok(());
         }
         self.admissions_checked += 1;
-        let admitted = totals.bounded_hits + totals.unbounded_hits;
+        let admitted = totals.bounded_mode_hits + totals.other_mode_hits;
         self.rows_at_limit += u64::from(admitted == limit);
         if admitted > limit {
             return Err(format!("{admitted} of {limit} admitted of {row:?} ({totals:?})"));
@@ -83,8 +88,8 @@ impl LimitChecker {
     }
 
     /// Returns the hits admitted for `row` so far, or `None` if a node admitted any outside bounded mode.
-    pub(crate) fn bounded_hits(&self, row: &RowKey) -> Option<u64> {
+    pub(crate) fn bounded_mode_hits(&self, row: &RowKey) -> Option<u64> {
         let totals = self.rows.get(row).copied().unwrap_or_default();
-        (totals.unbounded_hits == 0).then_some(totals.bounded_hits)
+        (totals.other_mode_hits == 0).then_some(totals.bounded_mode_hits)
     }
 }

@@ -25,7 +25,7 @@ use super::oracle::Oracle;
 use crate::cluster::node::Node;
 
 /// Identifies a group of rows that can inherit counts from each other.
-type GroupKey = (RuleId, Window);
+type RuleWindowKey = (RuleId, Window);
 
 /// A row that an event may have changed. If the event was a frame, `claimed` is the row's count in it.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ pub(crate) struct TouchedRow {
 struct TableEntry {
     row: RowRef,
     /// An upper bound on the initial sum of the peers' counts, which is inherited from evicted rows.
-    initial_peer_sum_max: u64,
+    inherited_peer_count_max: u64,
 }
 
 /// A row's count as published in a replica's log.
@@ -53,12 +53,12 @@ pub(crate) struct PublishedRow {
 /// The observed history of one incarnation of a node.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaHistory {
-    entries: BTreeMap<RowKey, TableEntry>,
-    totals: BTreeMap<RowKey, u64>,
-    max_total_by_group: BTreeMap<GroupKey, u64>,
-    evictions: u64,
+    table_entries: BTreeMap<RowKey, TableEntry>,
+    total_hits_by_row: BTreeMap<RowKey, u64>,
+    max_total_by_group: BTreeMap<RuleWindowKey, u64>,
+    eviction_count: u64,
     /// The rows that the node has evicted, or rejected while it evicted others.
-    lost_rows: BTreeSet<RowKey>,
+    evicted_or_rejected_rows: BTreeSet<RowKey>,
     /// The node's log, reconstructed from the frames that it sent.
     pub(crate) log: BTreeMap<Version, Vec<PublishedRow>>,
     published_counts: BTreeMap<RowKey, u64>,
@@ -67,11 +67,11 @@ pub(crate) struct ReplicaHistory {
 
 /// Checks the counter tables of all replicas against their histories.
 #[derive(Debug, Default)]
-pub(crate) struct TableChecker {
+pub(crate) struct CounterTableChecker {
     histories: BTreeMap<ReplicaId, ReplicaHistory>,
 }
 
-impl TableChecker {
+impl CounterTableChecker {
     /// Returns the history of `replica`.
     pub(crate) fn history(&self, replica: &ReplicaId) -> Option<&ReplicaHistory> {
         self.histories.get(replica)
@@ -82,8 +82,8 @@ impl TableChecker {
         self.histories.entry(replica.clone()).or_default().is_hostile = true;
     }
 
-    /// Returns the rows in `frame`, for [`TableChecker::check_event`].
-    pub(crate) fn touched_rows(frame: &[u8]) -> Vec<TouchedRow> {
+    /// Returns the rows in `frame`, for [`CounterTableChecker::check_event`].
+    pub(crate) fn rows_in_frame(frame: &[u8]) -> Vec<TouchedRow> {
         let Ok(Body::Deltas(deltas)) = decode(frame).map(|frame| frame.body) else {
             return Vec::new();
         };
@@ -96,7 +96,7 @@ impl TableChecker {
     }
 
     /// Records the rows of its own log that `sender` published in `frame`.
-    pub(crate) fn record_sent(&mut self, sender: &ReplicaId, frame: &[u8]) {
+    pub(crate) fn record_sent_frame(&mut self, sender: &ReplicaId, frame: &[u8]) {
         let Ok(Body::Deltas(deltas)) = decode(frame).map(|frame| frame.body) else {
             return;
         };
@@ -133,15 +133,15 @@ impl TableChecker {
     ) -> Result<(), String> {
         let evictions = node.limiter.counters().stats().evicted;
         let history = self.histories.entry(node.replica.clone()).or_default();
-        if evictions > history.evictions {
-            history.evictions = evictions;
+        if evictions > history.eviction_count {
+            history.eviction_count = evictions;
             history.record_evictions(node);
             // A row that was created and evicted within the event was never observed, so use an upper bound of its total.
             for touched in touched {
                 if let Some(claimed) = touched.count_in_frame
                     && node.limiter.counters().find(&touched.row).is_none()
                 {
-                    history.lost_rows.insert(touched.row);
+                    history.evicted_or_rejected_rows.insert(touched.row);
                     let group = group_key(&touched.row);
                     let group_max = history.max_total_by_group.entry(group).or_default();
                     *group_max = group_max.saturating_add(claimed);
@@ -157,7 +157,7 @@ impl TableChecker {
     /// Returns whether any node has evicted `row`. That node then relays the row's log positions as empty.
     pub(crate) fn was_evicted(&self, row: &RowKey) -> bool {
         let mut histories = self.histories.values();
-        histories.any(|history| history.lost_rows.contains(row))
+        histories.any(|history| history.evicted_or_rejected_rows.contains(row))
     }
 
     fn check_row(&mut self, node: &Node, oracle: &Oracle, row: &RowKey, now: Duration) -> Result<(), String> {
@@ -173,8 +173,8 @@ impl TableChecker {
         for (replica, count) in node.replication.counts(found) {
             let truth = oracle.admitted_by(row, &replica);
             let history = self.histories.get(&replica);
-            let inherits =
-                view.mode == Some(SyncMode::Local) && history.is_some_and(|history| history.evictions > 0);
+            let inherits = view.mode == Some(SyncMode::Local)
+                && history.is_some_and(|history| history.eviction_count > 0);
             if history.is_some_and(|history| !history.is_hostile) && !inherits && count > truth {
                 return Err(format!(
                     "{me} holds {count} of {replica} on {row:?}, which admitted {truth}"
@@ -193,20 +193,20 @@ impl TableChecker {
             return Ok(());
         };
         let entry = history.current_entry(row, found);
-        if view.peers > held.saturating_add(entry.initial_peer_sum_max) {
-            let inherited_max = entry.initial_peer_sum_max;
+        if view.peers > held.saturating_add(entry.inherited_peer_count_max) {
+            let inherited_max = entry.inherited_peer_count_max;
             return Err(format!(
                 "{me} counts {} for its peers on {row:?}, holds {held} and began with at most {inherited_max}",
                 view.peers
             ));
         }
         let released = history.published_counts.get(row).copied().unwrap_or(0);
-        if view.own < released && !history.lost_rows.contains(row) {
+        if view.own < released && !history.evicted_or_rejected_rows.contains(row) {
             let own = view.own;
             return Err(format!("{me} released {released} of {row:?} and counts {own}"));
         }
         let total = view.own.saturating_add(view.peers);
-        let before = history.totals.insert(*row, total).unwrap_or_default();
+        let before = history.total_hits_by_row.insert(*row, total).unwrap_or_default();
         if total < before {
             return Err(format!("{me} counted {before} of {row:?} and now {total}"));
         }
@@ -221,13 +221,13 @@ impl ReplicaHistory {
     fn record_evictions(&mut self, node: &Node) {
         let counters = node.limiter.counters();
         let is_gone = |entry: &TableEntry| counters.view(entry.row).is_none();
-        let gone = self.entries.extract_if(.., |_, entry| is_gone(entry));
-        self.lost_rows.extend(gone.map(|(row, _)| row));
+        let gone = self.table_entries.extract_if(.., |_, entry| is_gone(entry));
+        self.evicted_or_rejected_rows.extend(gone.map(|(row, _)| row));
     }
 
     /// Returns the current entry of `row`, and starts a new one if the row was created since the last check.
     fn current_entry(&mut self, row: &RowKey, found: RowRef) -> &mut TableEntry {
-        let inherited_max = if self.evictions > 0 {
+        let inherited_max = if self.eviction_count > 0 {
             // Large counts are rounded up.
             let group_max = self.max_total_by_group.get(&group_key(row)).copied().unwrap_or(0);
             group_max.saturating_add(group_max / 1_024)
@@ -236,9 +236,9 @@ impl ReplicaHistory {
         };
         let fresh = TableEntry {
             row: found,
-            initial_peer_sum_max: inherited_max,
+            inherited_peer_count_max: inherited_max,
         };
-        let entry = self.entries.entry(*row).or_insert(fresh);
+        let entry = self.table_entries.entry(*row).or_insert(fresh);
         if entry.row != found {
             *entry = fresh;
         }
@@ -246,7 +246,7 @@ impl ReplicaHistory {
     }
 }
 
-fn group_key(row: &RowKey) -> GroupKey {
+fn group_key(row: &RowKey) -> RuleWindowKey {
     (row.rule, row.window)
 }
 

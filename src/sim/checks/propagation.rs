@@ -17,13 +17,13 @@ const SAMPLES_MAX: usize = 4_000;
 #[derive(Debug)]
 struct PendingSample {
     row: RowKey,
-    replica: ReplicaId,
+    admitting_replica: ReplicaId,
     /// The count of the admitting replica, including this admission.
-    count: u64,
+    admitting_replica_hits: u64,
     admitted_at: Duration,
     /// Each node's sum of peer counts at the last check; `None` once the node knows of the admission.
-    peer_totals: Vec<Option<u64>>,
-    nodes_left: usize,
+    peer_hits_by_node: Vec<Option<u64>>,
+    unreached_node_count: usize,
 }
 
 /// Measures the propagation time of a sample of admissions.
@@ -35,7 +35,7 @@ pub(crate) struct PropagationTracker {
 
 impl PropagationTracker {
     /// Starts tracking the current count of `row` on `nodes[index]`, unless too many are tracked.
-    pub(crate) fn track(&mut self, nodes: &[Node], index: usize, row: RowKey, now: Duration) {
+    pub(crate) fn track_admission(&mut self, nodes: &[Node], index: usize, row: RowKey, now: Duration) {
         let counters = nodes[index].limiter.counters();
         let has_room = self.pending.len() < PENDING_SAMPLES_MAX && self.latencies.len() < SAMPLES_MAX;
         let Some(view) = counters
@@ -45,26 +45,30 @@ impl PropagationTracker {
         else {
             return;
         };
-        let waits = |(node, state): (usize, &Node)| (node != index && state.alive).then_some(0);
+        let waits = |(node, state): (usize, &Node)| (node != index && state.is_alive).then_some(0);
         let seen: Vec<_> = nodes.iter().enumerate().map(waits).collect();
         let missing = seen.iter().flatten().count();
         if missing > 0 {
             self.pending.push(PendingSample {
                 row,
-                replica: nodes[index].replica.clone(),
-                count: view.own,
+                admitting_replica: nodes[index].replica.clone(),
+                admitting_replica_hits: view.own,
                 admitted_at: now,
-                peer_totals: seen,
-                nodes_left: missing,
+                peer_hits_by_node: seen,
+                unreached_node_count: missing,
             });
         }
     }
 
     /// Updates the pending samples after node `index` has handled a datagram.
-    pub(crate) fn observe(&mut self, index: usize, node: &Node, now: Duration) {
+    pub(crate) fn update_samples_for_node(&mut self, index: usize, node: &Node, now: Duration) {
         let counters = node.limiter.counters();
         for sample in &mut self.pending {
-            let Some(seen) = sample.peer_totals.get_mut(index).filter(|seen| seen.is_some()) else {
+            let Some(seen) = sample
+                .peer_hits_by_node
+                .get_mut(index)
+                .filter(|seen| seen.is_some())
+            else {
                 continue;
             };
             let Some(found) = counters.find(&sample.row) else {
@@ -76,30 +80,29 @@ impl PropagationTracker {
             }
             *seen = peers.or(*seen);
             let counts = node.replication.counts(found);
-            if counts
-                .iter()
-                .any(|(replica, count)| *replica == sample.replica && *count >= sample.count)
-            {
+            if counts.iter().any(|(replica, count)| {
+                *replica == sample.admitting_replica && *count >= sample.admitting_replica_hits
+            }) {
                 *seen = None;
-                sample.nodes_left -= 1;
+                sample.unreached_node_count -= 1;
             }
         }
         let latencies = &mut self.latencies;
         self.pending.retain(|sample| {
-            if sample.nodes_left == 0 {
+            if sample.unreached_node_count == 0 {
                 latencies.push(now - sample.admitted_at);
             }
-            sample.nodes_left > 0
+            sample.unreached_node_count > 0
         });
     }
 
     /// Returns whether any tracked admission has yet to reach a node.
-    pub(crate) fn has_pending(&self) -> bool {
+    pub(crate) fn has_pending_samples(&self) -> bool {
         !self.pending.is_empty()
     }
 
     /// Returns the propagation time of each sample. Pending samples count with their age at `now`, a lower bound.
-    pub(crate) fn all_latencies(&self, now: Duration) -> Vec<Duration> {
+    pub(crate) fn latencies_including_pending(&self, now: Duration) -> Vec<Duration> {
         let ages = self.pending.iter().map(|sample| now - sample.admitted_at);
         self.latencies.iter().copied().chain(ages).collect()
     }

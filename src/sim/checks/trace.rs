@@ -10,10 +10,10 @@ fn describe_delta(delta: &weir_core::gossip::codec::Delta) -> String {
     )
 }
 
-pub(crate) fn describe(frame: &[u8]) -> String {
+pub(crate) fn describe_frame(frame: &[u8]) -> String {
     use weir_core::gossip::codec::{Body, decode};
-    if weir_core::gossip::codec::has_leases(frame) {
-        return weir_core::gossip::codec::describe_leases(frame);
+    if weir_core::gossip::codec::is_lease_frame(frame) {
+        return weir_core::gossip::codec::describe_lease_frame(frame);
     }
     match decode(frame).map(|frame| frame.body) {
         Ok(Body::Deltas(deltas)) => {

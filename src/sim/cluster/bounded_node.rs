@@ -40,9 +40,9 @@ pub(crate) enum LeaveStage {
 #[derive(Debug, Default)]
 pub(crate) struct EscrowPollResult {
     /// The number of token handoffs that this node received.
-    pub(crate) handoffs: usize,
+    pub(crate) received_handoff_count: usize,
     /// Whether the node has new records to publish.
-    pub(crate) has_update: bool,
+    pub(crate) has_records_to_publish: bool,
 }
 
 /// The escrow and the membership state of one node.
@@ -50,18 +50,18 @@ pub(crate) struct BoundedNode {
     pub(crate) escrow: Escrow,
     pub(crate) leave_stage: LeaveStage,
     local_id: ReplicaId,
-    table: MemberTable,
+    member_table: MemberTable,
     members: BTreeMap<ReplicaId, MemberState>,
     live_replicas: BTreeSet<ReplicaId>,
     /// The time at which each dead replica was first seen as dead.
     dead_since: BTreeMap<ReplicaId, Duration>,
     /// The dead replicas whose state has expired.
     expired_replicas: BTreeSet<ReplicaId>,
-    mode: ModeVersion,
+    sync_mode: ModeVersion,
     announced_mode: ModeAnnouncement,
-    published_versions: [u64; 2],
+    published_record_versions: [u64; 2],
     /// Whether an update of the membership view is already scheduled.
-    pub(crate) is_view_scheduled: bool,
+    pub(crate) is_view_update_scheduled: bool,
 }
 
 impl BoundedNode {
@@ -87,22 +87,22 @@ impl BoundedNode {
         Self {
             escrow: Escrow::new(me.clone(), config, grace, mode.into(), shares),
             leave_stage: LeaveStage::Staying,
-            table: MemberTable::new(me.clone(), 1),
+            member_table: MemberTable::new(me.clone(), 1),
             members: BTreeMap::from([(me.clone(), myself)]),
             live_replicas: BTreeSet::new(),
             dead_since: BTreeMap::new(),
             expired_replicas: BTreeSet::new(),
-            mode,
+            sync_mode: mode,
             announced_mode: announced,
-            published_versions: [0; 2],
-            is_view_scheduled: false,
+            published_record_versions: [0; 2],
+            is_view_update_scheduled: false,
             local_id: me,
         }
     }
 
     /// Returns the node's current sync mode.
-    pub(crate) fn mode(&self) -> ModeVersion {
-        self.mode
+    pub(crate) fn sync_mode(&self) -> ModeVersion {
+        self.sync_mode
     }
 
     /// Returns the node's own membership state.
@@ -127,7 +127,7 @@ impl BoundedNode {
                 continue;
             }
             match self.members.get_mut(&replica) {
-                Some(known) => is_new |= merge(&mut known.attributes, &received.attributes),
+                Some(known) => is_new |= merge_attributes(&mut known.attributes, &received.attributes),
                 None => {
                     self.members.insert(replica, received);
                     is_new = true;
@@ -138,7 +138,7 @@ impl BoundedNode {
     }
 
     /// Sets the live replicas at virtual time `at`, and forgets those that have been dead for `retention`.
-    pub(crate) fn set_live(&mut self, live: BTreeSet<ReplicaId>, at: Duration, retention: Duration) {
+    pub(crate) fn set_live_replicas(&mut self, live: BTreeSet<ReplicaId>, at: Duration, retention: Duration) {
         self.live_replicas = live;
         let (live, me) = (&self.live_replicas, &self.local_id);
         self.dead_since.retain(|replica, _| !live.contains(replica));
@@ -158,25 +158,25 @@ impl BoundedNode {
     }
 
     /// Sets the mode of the whole cluster.
-    pub(crate) fn set_mode(&mut self, mode: SyncMode, limiter: &Limiter, now: Now) {
-        self.adopt_mode(self.mode.next(mode, now.wall), limiter, now);
+    pub(crate) fn switch_sync_mode(&mut self, mode: SyncMode, limiter: &Limiter, now: Now) {
+        self.apply_sync_mode(self.sync_mode.next(mode, now.wall), limiter, now);
     }
 
-    fn adopt_mode(&mut self, mode: ModeVersion, limiter: &Limiter, now: Now) {
+    fn apply_sync_mode(&mut self, mode: ModeVersion, limiter: &Limiter, now: Now) {
         self.announced_mode = self.announced_mode.adopt(mode, limiter, || now.wall);
-        self.mode = mode;
+        self.sync_mode = mode;
         let announced = self.announced_mode;
-        self.update_local(|local| local.mode = Some(announced));
+        self.update_local_attributes(|local| local.mode = Some(announced));
     }
 
-    fn update_local(&mut self, change: impl FnOnce(&mut Attributes)) {
+    fn update_local_attributes(&mut self, change: impl FnOnce(&mut Attributes)) {
         if let Some(local) = self.members.get_mut(&self.local_id) {
             change(&mut local.attributes);
         }
     }
 
     /// Applies the current membership to the node. Returns the view, and whether the node adopted a new mode.
-    pub(crate) fn update_view(
+    pub(crate) fn update_cluster_view(
         &mut self,
         limiter: &Limiter,
         replication: &mut Replication,
@@ -185,15 +185,17 @@ impl BoundedNode {
         let sightings = self.members.iter().map(|(replica, known)| MemberReport {
             replica: replica.clone(),
             address: known.address,
-            live: self.live_replicas.contains(replica),
-            is_unnumbered: false,
+            is_live: self.live_replicas.contains(replica),
+            lacks_sequence_numbers: false,
             attributes: known.attributes.clone(),
         });
-        let view = self.table.view(sightings.collect(), now.monotonic);
+        let view = self
+            .member_table
+            .build_cluster_view(sightings.collect(), now.monotonic);
         let known = view.mode.filter(|mode| mode.version > 0);
-        let newer = known.filter(|mode| mode.supersedes(self.mode));
+        let newer = known.filter(|mode| mode.supersedes(self.sync_mode));
         if let Some(newer) = newer {
-            self.adopt_mode(newer, limiter, now);
+            self.apply_sync_mode(newer, limiter, now);
         }
         limiter.set_replicas(view.replicas);
         replication.set_frame_version(view.frame_version);
@@ -209,20 +211,20 @@ impl BoundedNode {
         replication: &mut Replication,
         now: Now,
     ) -> EscrowPollResult {
-        self.escrow.look_at_rules(limiter, self.mode.into(), now);
+        self.escrow.look_at_rules(limiter, self.sync_mode.into(), now);
         let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
         EscrowPollResult {
-            handoffs: outcome.inherited.len(),
-            has_update: self.publish(),
+            received_handoff_count: outcome.inherited.len(),
+            has_records_to_publish: self.publish_escrow_records(),
         }
     }
 
     /// Starts a graceful leave.
-    pub(crate) fn leave(&mut self, replication: &mut Replication, now: Now) {
+    pub(crate) fn start_leaving(&mut self, replication: &mut Replication, now: Now) {
         self.leave_stage = LeaveStage::Leaving;
         self.escrow.leave(now.wall);
         replication.handle_leave(now);
-        self.update_local(|local| local.presence = Presence::Leaving);
+        self.update_local_attributes(|local| local.presence = Presence::Leaving);
     }
 
     /// Returns whether the node may finish leaving: its counts are acknowledged, and its tokens are handed off.
@@ -231,23 +233,23 @@ impl BoundedNode {
     }
 
     /// Marks the node as having left.
-    pub(crate) fn depart(&mut self) {
+    pub(crate) fn mark_departed(&mut self) {
         self.leave_stage = LeaveStage::Departed;
-        self.update_local(|local| local.presence = Presence::Left);
+        self.update_local_attributes(|local| local.presence = Presence::Left);
     }
 
-    fn publish(&mut self) -> bool {
+    fn publish_escrow_records(&mut self) -> bool {
         let roster: Option<RosterRecord> = self.escrow.roster_record().cloned();
         let handoff: Option<HandoffRecord> = self.escrow.estate_record().cloned();
         let versions = [
             roster.as_ref().map_or(0, |record| record.version),
             handoff.as_ref().map_or(0, |record| record.version),
         ];
-        if versions == self.published_versions {
+        if versions == self.published_record_versions {
             return false;
         }
-        self.published_versions = versions;
-        self.update_local(|local| {
+        self.published_record_versions = versions;
+        self.update_local_attributes(|local| {
             local.roster = roster.map(Arc::new);
             local.estate = handoff.map(Arc::new);
         });
@@ -256,7 +258,7 @@ impl BoundedNode {
 }
 
 /// Merges the newer values of `received` into `known`. Returns whether there were any.
-fn merge(known: &mut Attributes, received: &Attributes) -> bool {
+fn merge_attributes(known: &mut Attributes, received: &Attributes) -> bool {
     let mut is_new = false;
     let newer_mode = received
         .mode

@@ -16,7 +16,7 @@ const RECV_BUFFER_BYTES: usize = 416 << 10;
 const BACKLOG_CPU_TIME_MAX: Duration = Duration::from_millis(130);
 
 /// The fixed CPU cost of receiving or sending a datagram, as a number of extra bytes.
-pub(crate) const OVERHEAD_BYTES: usize = 100;
+pub(crate) const DATAGRAM_OVERHEAD_BYTES: usize = 100;
 
 /// Membership declares a node dead after this much silence.
 pub(crate) const FAILURE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,15 +28,15 @@ pub(crate) struct Cpu {
     /// The CPU time per byte of datagrams that arrive or leave during `throttle`.
     pub(crate) throttled_time_per_byte: Duration,
     /// The interval in which the process does not run at all.
-    pub(crate) stall: Range<Duration>,
+    pub(crate) stall_interval: Range<Duration>,
     /// Whether the first iteration after the stall skips the socket, as when the runtime has not polled it yet.
-    pub(crate) runs_timers_first: bool,
+    pub(crate) runs_timers_before_socket: bool,
     /// The interval in which the process runs only for `quota` in each period.
-    pub(crate) throttle: Range<Duration>,
+    pub(crate) throttle_interval: Range<Duration>,
     pub(crate) quota: Duration,
     /// The unread datagrams, with their arrival times.
-    pub(crate) socket: VecDeque<(Vec<u8>, Duration)>,
-    pub(crate) socket_bytes: usize,
+    pub(crate) unread_datagrams: VecDeque<(Vec<u8>, Duration)>,
+    pub(crate) unread_bytes: usize,
     /// Whether a request has woken the thread.
     pub(crate) is_woken: bool,
     pub(crate) busy_until: Duration,
@@ -46,36 +46,39 @@ pub(crate) struct Cpu {
 impl Cpu {
     /// Returns the first time from `at` on at which the process runs.
     pub(crate) fn next_run_time(&self, at: Duration) -> Duration {
-        let at = if self.stall.contains(&at) {
-            self.stall.end
+        let at = if self.stall_interval.contains(&at) {
+            self.stall_interval.end
         } else {
             at
         };
-        match self.quota_phase(at) {
-            Some(phase) if phase >= self.quota => (at + QUOTA_PERIOD - phase).min(self.throttle.end),
+        match self.time_into_quota_period(at) {
+            Some(phase) if phase >= self.quota => (at + QUOTA_PERIOD - phase).min(self.throttle_interval.end),
             _ => at,
         }
     }
 
     /// Returns whether membership has declared the node dead at `at`.
     pub(crate) fn is_declared_dead(&self, at: Duration) -> bool {
-        (self.stall.start + FAILURE_TIMEOUT..self.stall.end).contains(&at)
+        (self.stall_interval.start + FAILURE_TIMEOUT..self.stall_interval.end).contains(&at)
     }
 
     /// Puts a datagram into the socket. Returns false if that is full.
-    pub(crate) fn receive(&mut self, frame: Vec<u8>, now: Duration) -> bool {
-        let has_room = self.socket_bytes < RECV_BUFFER_BYTES
-            && self.cost(0, self.socket_bytes, now) < BACKLOG_CPU_TIME_MAX;
+    pub(crate) fn try_enqueue_datagram(&mut self, frame: Vec<u8>, now: Duration) -> bool {
+        let has_room = self.unread_bytes < RECV_BUFFER_BYTES
+            && self.processing_time(0, self.unread_bytes, now) < BACKLOG_CPU_TIME_MAX;
         if has_room {
-            self.socket_bytes += frame.len() + OVERHEAD_BYTES;
-            self.socket.push_back((frame, now));
+            self.unread_bytes += frame.len() + DATAGRAM_OVERHEAD_BYTES;
+            self.unread_datagrams.push_back((frame, now));
         }
         has_room
     }
 
     /// Returns the time since the start of the quota period, while the process is throttled.
-    fn quota_phase(&self, at: Duration) -> Option<Duration> {
-        let since = self.throttle.contains(&at).then(|| at - self.throttle.start)?;
+    fn time_into_quota_period(&self, at: Duration) -> Option<Duration> {
+        let since = self
+            .throttle_interval
+            .contains(&at)
+            .then(|| at - self.throttle_interval.start)?;
         Some(Duration::from_nanos_u128(
             since.as_nanos() % QUOTA_PERIOD.as_nanos(),
         ))
@@ -86,19 +89,19 @@ impl Cpu {
         while !cost.is_zero() {
             at = self.next_run_time(at);
             let slice = self
-                .quota_phase(at)
+                .time_into_quota_period(at)
                 .map_or(cost, |phase| cost.min(self.quota - phase));
             (at, cost) = (at + slice, cost - slice);
         }
         at
     }
 
-    pub(crate) fn cost(&self, datagrams: usize, bytes: usize, at: Duration) -> Duration {
-        let time_per_byte = if self.throttle.contains(&at) {
+    pub(crate) fn processing_time(&self, datagrams: usize, bytes: usize, at: Duration) -> Duration {
+        let time_per_byte = if self.throttle_interval.contains(&at) {
             self.throttled_time_per_byte
         } else {
             self.time_per_byte
         };
-        time_per_byte * u32::try_from(bytes + datagrams * OVERHEAD_BYTES).unwrap_or(u32::MAX)
+        time_per_byte * u32::try_from(bytes + datagrams * DATAGRAM_OVERHEAD_BYTES).unwrap_or(u32::MAX)
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_core::SyncMode;
 
-use super::flood::Flood;
+use super::flood::FloodKind;
 
 /// A fault or operator action that can be injected into a simulation.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,7 +67,7 @@ pub enum Fault {
     /// A hostile peer joins, sends forged rows to all nodes, and never replies.
     Flood {
         /// The kind of forged rows.
-        flood: Flood,
+        flood: FloodKind,
         /// The number of frames to send after the first.
         frames: u32,
     },

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::Rng;
 use rand::rngs::SmallRng;
-use weir_core::gossip::codec::{Body, COUNT_MAX, Delta, DeltaRow, Frame, Interval, VERSION_MAX, encode};
+use weir_core::gossip::codec::{Body, COUNT_MAX, Delta, DeltaRow, Frame, Interval, LOG_VERSION_MAX, encode};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::{KeyHash, RowKey, Rule, UnixMillis, Window};
 
@@ -16,7 +16,7 @@ pub(crate) const FRAME_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The kind of forged rows that a flood sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Flood {
+pub enum FloodKind {
     /// Random keys in the current window, with low counts.
     Keys,
     /// Random keys in windows far in the future.
@@ -31,9 +31,9 @@ pub enum Flood {
     Subjects,
 }
 
-impl Flood {
+impl FloodKind {
     /// Returns frame number `serial` of the flood.
-    pub(crate) fn frame(
+    pub(crate) fn forge_frame(
         self,
         sender: &ReplicaId,
         rule: &Rule,
@@ -46,7 +46,7 @@ impl Flood {
             ..sender.clone()
         };
         let leap = if self == Self::Versions {
-            VERSION_MAX / 2 + serial * 1_000_000
+            LOG_VERSION_MAX / 2 + serial * 1_000_000
         } else {
             0
         };
@@ -63,7 +63,7 @@ impl Flood {
         let rows = (interval.after + 1..=interval.to).map(|version| DeltaRow {
             version,
             subject: (self == Self::Subjects).then(|| forged.clone()),
-            key: self.key(rule, wall, rng),
+            key: self.forge_row_key(rule, wall, rng),
             count: if self == Self::Counts {
                 COUNT_MAX
             } else {
@@ -89,7 +89,7 @@ impl Flood {
         })
     }
 
-    fn key(self, rule: &Rule, wall: UnixMillis, rng: &mut SmallRng) -> RowKey {
+    fn forge_row_key(self, rule: &Rule, wall: UnixMillis, rng: &mut SmallRng) -> RowKey {
         let period = rule.windows.last().map(|limit| limit.period);
         let period = period.expect("a rule has a window");
         let now = period.window_at(wall);

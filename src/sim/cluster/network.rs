@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 
 /// The behavior of one direction of the link between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Link {
+pub struct LinkConfig {
     /// The minimum delay.
     pub delay: Duration,
     /// The mean of an additional, exponentially distributed delay, which reorders datagrams.
@@ -19,7 +19,7 @@ pub struct Link {
     pub duplication: f64,
 }
 
-impl Default for Link {
+impl Default for LinkConfig {
     /// Returns the link of an idle data center: 1 ms of delay, and no loss.
     fn default() -> Self {
         Self {
@@ -33,7 +33,7 @@ impl Default for Link {
 
 /// Statistics of the datagrams sent so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Traffic {
+pub struct TrafficStats {
     /// Datagrams handed to the network.
     pub sent: u64,
     /// The total size of the sent datagrams.
@@ -53,35 +53,35 @@ pub struct Traffic {
 /// The virtual network between nodes, which are identified by index.
 #[derive(Clone, Debug)]
 pub struct Network {
-    link: Link,
+    link: LinkConfig,
     mtu: usize,
-    partitions_by_link: BTreeMap<(usize, usize), u32>,
-    last_arrival: BTreeMap<(usize, usize), Duration>,
+    partition_count_by_link: BTreeMap<(usize, usize), u32>,
+    last_arrival_by_link: BTreeMap<(usize, usize), Duration>,
     /// The traffic statistics so far.
-    pub traffic: Traffic,
+    pub traffic: TrafficStats,
 }
 
 impl Network {
     /// Creates a network whose links all behave like `link`, and drop datagrams above `mtu` bytes.
     #[must_use]
-    pub fn new(link: Link, mtu: usize) -> Self {
+    pub fn new(link: LinkConfig, mtu: usize) -> Self {
         Self {
             link,
             mtu,
-            partitions_by_link: BTreeMap::new(),
-            last_arrival: BTreeMap::new(),
-            traffic: Traffic::default(),
+            partition_count_by_link: BTreeMap::new(),
+            last_arrival_by_link: BTreeMap::new(),
+            traffic: TrafficStats::default(),
         }
     }
 
     /// Changes every link.
-    pub fn set_link(&mut self, link: Link) {
+    pub fn set_link(&mut self, link: LinkConfig) {
         self.link = link;
     }
 
     /// Blocks or unblocks the direction from one node to another. Each block needs its own unblock.
     pub fn cut(&mut self, from: usize, to: usize, is_cut: bool) {
-        let depth = self.partitions_by_link.entry((from, to)).or_default();
+        let depth = self.partition_count_by_link.entry((from, to)).or_default();
         *depth = if is_cut {
             *depth + 1
         } else {
@@ -91,7 +91,7 @@ impl Network {
 
     /// Ends all partitions, loss and duplication.
     pub fn heal(&mut self) {
-        self.partitions_by_link.clear();
+        self.partition_count_by_link.clear();
         self.link.loss = 0.0;
         self.link.duplication = 0.0;
     }
@@ -99,7 +99,7 @@ impl Network {
     /// Returns whether the direction from one node to another is blocked.
     #[must_use]
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.partitions_by_link
+        self.partition_count_by_link
             .get(&(from, to))
             .is_some_and(|depth| *depth > 0)
     }
@@ -147,7 +147,7 @@ impl Network {
     fn arrival_time(&mut self, from: usize, to: usize, now: Duration, rng: &mut SmallRng) -> Duration {
         let exponential = -(1.0 - rng.random::<f64>()).ln();
         let at = now + self.link.delay + self.link.jitter.mul_f64(exponential);
-        let last = self.last_arrival.entry((from, to)).or_default();
+        let last = self.last_arrival_by_link.entry((from, to)).or_default();
         if at < *last {
             self.traffic.reordered += 1;
         }

@@ -9,13 +9,13 @@ use weir_core::decide::Limiter;
 use weir_core::gossip::codec::{DeltaRow, FRAME_VERSION_NEWEST};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
-use weir_core::{Now, Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_core::{GossipSendThresholds, Now, Rule, SyncMode, UnixMillis};
 
 use super::bounded_node::BoundedNode;
 use super::cpu::Cpu;
 
 /// The default start time of simulations: a Monday at noon, so that no calendar window ends by accident.
-pub(crate) const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
+pub(crate) const DEFAULT_WALL_CLOCK_ORIGIN: UnixMillis = UnixMillis(1_767_614_400_000);
 
 /// The skew and drift of a node's wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,11 +39,11 @@ impl ClockError {
 pub(crate) struct NodeConfig {
     pub(crate) rules: Vec<Rule>,
     pub(crate) mode: SyncMode,
-    pub(crate) send_thresholds: SendThresholds,
+    pub(crate) send_thresholds: GossipSendThresholds,
     pub(crate) max_keys: u32,
     pub(crate) replication: ReplicationConfig,
     /// The true wall-clock time at virtual time zero.
-    pub(crate) wall_start: UnixMillis,
+    pub(crate) wall_clock_origin: UnixMillis,
     /// The roster settings, if bounded mode is simulated.
     pub(crate) roster: Option<RosterConfig>,
 }
@@ -52,7 +52,7 @@ pub(crate) struct Node {
     pub(crate) replica: ReplicaId,
     pub(crate) limiter: Limiter,
     pub(crate) replication: Replication,
-    pub(crate) alive: bool,
+    pub(crate) is_alive: bool,
     /// The virtual time at which the node's pause ends.
     pub(crate) paused_until: Duration,
     /// The number of datagrams that wait in the node's socket.
@@ -65,19 +65,19 @@ pub(crate) struct Node {
     /// The node's bounded mode state, if that mode is simulated.
     pub(crate) bounded: Option<BoundedNode>,
     started_at: Duration,
-    wall_start: UnixMillis,
+    wall_clock_origin: UnixMillis,
     /// The time of the pending wake-up, which prevents scheduling later ones.
     pub(crate) wake_at: Option<Duration>,
 }
 
 /// The address of the node with this index.
-pub(crate) fn address(index: usize) -> SocketAddr {
+pub(crate) fn node_address(index: usize) -> SocketAddr {
     let [.., high, low] = u32::try_from(index).unwrap_or(u32::MAX).to_be_bytes();
     SocketAddr::from((Ipv4Addr::new(127, 0, high, low), 7946))
 }
 
 /// The index of the node with this address.
-pub(crate) fn index_of(address: SocketAddr) -> Option<usize> {
+pub(crate) fn node_index_of(address: SocketAddr) -> Option<usize> {
     match address {
         SocketAddr::V4(v4) => {
             let [_, _, high, low] = v4.ip().octets();
@@ -108,7 +108,7 @@ impl Node {
             .parse()
             .expect("letters and digits are a node id");
         // The generation has the same encoded size as in production, so that byte counts are realistic.
-        let generation = config.wall_start.0 * 1_000 + u64::try_from(now.as_micros()).unwrap_or(0);
+        let generation = config.wall_clock_origin.0 * 1_000 + u64::try_from(now.as_micros()).unwrap_or(0);
         let generation = match config.roster {
             // Bounded mode requires the generation to be the start time by the node's own clock.
             Some(_) => {
@@ -132,28 +132,35 @@ impl Node {
         let bounded = config.roster.clone().map(|roster| {
             let grace = config.replication.grace;
             let me = replica.clone();
-            BoundedNode::start(me, address(index), roster, config.mode, &mut replication, grace)
+            BoundedNode::start(
+                me,
+                node_address(index),
+                roster,
+                config.mode,
+                &mut replication,
+                grace,
+            )
         });
         Self {
             bounded,
             replica,
             limiter,
             replication,
-            alive: true,
+            is_alive: true,
             paused_until: Duration::ZERO,
             unread_datagrams: 0,
             is_hostile: false,
             clock_error: clock,
             cpu: None,
             started_at: now,
-            wall_start: config.wall_start,
+            wall_clock_origin: config.wall_clock_origin,
             wake_at: None,
         }
     }
 
     /// Returns the time on the node's clocks at virtual time `at`.
     pub(crate) fn now(&self, at: Duration) -> Now {
-        let true_ms = i128::from(self.wall_start.0) + at.as_millis() as i128;
+        let true_ms = i128::from(self.wall_clock_origin.0) + at.as_millis() as i128;
         let wall = true_ms + self.clock_error.offset_ms(at);
         Now {
             monotonic: at.saturating_sub(self.started_at),
@@ -172,7 +179,8 @@ impl Node {
         if self.now(earliest).wall >= wall {
             return Some(earliest);
         }
-        let ms = i128::from(wall.0) - i128::from(self.wall_start.0) - i128::from(self.clock_error.skew_ms);
+        let ms =
+            i128::from(wall.0) - i128::from(self.wall_clock_origin.0) - i128::from(self.clock_error.skew_ms);
         let at = ms * 1_000_000 / (1_000_000 + i128::from(self.clock_error.drift_ppm));
         let at = u64::try_from(at - 2).unwrap_or(0);
         // This is later than any simulation runs.
@@ -194,7 +202,7 @@ impl Node {
     }
 
     /// Returns the number of rows that the node evicted, and of peers' rows that it rejected.
-    pub(crate) fn dropped_row_counts(&self) -> (u64, u64) {
+    pub(crate) fn evicted_and_rejected_rows(&self) -> (u64, u64) {
         let evicted = self.limiter.counters().stats().evicted;
         (evicted, self.replication.stats().rows_refused)
     }

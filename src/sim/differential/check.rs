@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::model::{LimitModel, LimitType, PICK_END, PICK_START, PickTime, Usage};
+use super::model::{LimitModel, LimitType, PICK_END, PICK_START, PickTime, RequestUsage};
 use super::run::{Reply, ReplyKind, RunResult};
 use super::scenario::{DENIALS_PER_BAN, FaultClass, HitSource, MS, Rule, SECOND, Scenario, Situation, TICK};
 
@@ -23,14 +23,14 @@ pub(super) type Violations = BTreeMap<&'static str, String>;
 #[derive(Default)]
 pub(super) struct AccuracyStats {
     /// The sum and the maximum of each run's largest over-admission, as a fraction of the limit.
-    over_admission: (f64, f64),
+    over_admission_sum_and_max: (f64, f64),
     early_denials: u64,
     /// The hits admitted for clients that exceed their limits: by the cluster, and by a single node.
-    admitted_hits: (u64, u64),
+    cluster_and_reference_hits: (u64, u64),
     /// The waits of requests on healthy nodes, under rules without a queue.
-    waits: Vec<Duration>,
+    request_waits: Vec<Duration>,
     datagrams: u64,
-    runs: u32,
+    run_count: u32,
 }
 
 struct Checker<'a> {
@@ -41,8 +41,8 @@ struct Checker<'a> {
     fault_interval: Range<Duration>,
     violations: Violations,
     /// The first decision that would be a violation without a fault.
-    first_deviation: Option<String>,
-    over_admission: f64,
+    first_excused_violation: Option<String>,
+    over_admission_ratio_max: f64,
     stats: &'a mut AccuracyStats,
 }
 
@@ -62,8 +62,8 @@ pub(super) fn check(scenario: &Scenario, run: &RunResult, stats: &mut AccuracySt
             FaultClass::FaultyNode | FaultClass::Partition => start..end + GRACE_PERIOD,
         },
         violations: Violations::new(),
-        first_deviation: None,
-        over_admission: 0.0,
+        first_excused_violation: None,
+        over_admission_ratio_max: 0.0,
         stats,
     };
     let mut clients: BTreeMap<u64, Vec<Reply>> = BTreeMap::new();
@@ -71,14 +71,14 @@ pub(super) fn check(scenario: &Scenario, run: &RunResult, stats: &mut AccuracySt
         clients.entry(reply.request.client).or_default().push(*reply);
     }
     for replies in clients.values() {
-        for (index, _) in scenario.client_rules() {
+        for (index, _) in scenario.per_client_rules() {
             checker.check_admitted(index, replies);
         }
         checker.check_denials(replies, run);
         checker.check_ban(replies);
         checker.check_throughput(replies);
     }
-    if let Some(index) = scenario.rules.iter().position(|rule| rule.counts_all_clients) {
+    if let Some(index) = scenario.rules.iter().position(|rule| rule.is_shared_by_clients) {
         checker.check_admitted(index, &run.replies);
     }
     checker.check_findings(run);
@@ -120,9 +120,10 @@ impl Checker<'_> {
     }
 
     /// Records a difference from a single node. It is a violation unless the fault allows it.
-    fn record_deviation(&mut self, kind: &'static str, is_allowed: bool, detail: String) {
+    fn record_excusable_violation(&mut self, kind: &'static str, is_allowed: bool, detail: String) {
         if is_allowed {
-            self.first_deviation.get_or_insert(format!("{kind}: {detail}"));
+            self.first_excused_violation
+                .get_or_insert(format!("{kind}: {detail}"));
         } else {
             self.record_violation(kind, detail);
         }
@@ -141,7 +142,7 @@ impl Checker<'_> {
     }
 
     /// Returns the usage that a decided request causes under rule `index`.
-    fn usage(&self, index: usize, reply: &Reply) -> Usage {
+    fn usage(&self, index: usize, reply: &Reply) -> RequestUsage {
         let (scenario, rule) = (self.scenario, &self.scenario.rules[index]);
         let mut usage = reply.request.usage(rule, reply.at);
         usage.sent_at = reply.request.at;
@@ -193,7 +194,7 @@ impl Checker<'_> {
         let admitted = Vec::from_iter(admitted.map(|reply| (reply, self.usage(rule_index, reply))));
         let (rule, model) = (
             &self.scenario.rules[rule_index],
-            self.scenario.model(rule_index, replies[0].request.client),
+            self.scenario.limit_model(rule_index, replies[0].request.client),
         );
         let is_bucket = matches!(rule.limit.kind, LimitType::Bucket(_));
         let request_max = match rule.limit.kind {
@@ -209,7 +210,7 @@ impl Checker<'_> {
             // A bucket does not repay an excess.
             let has_met_fault =
                 self.overlaps_fault(reply) || is_bucket && is_older && reply.at >= self.fault_interval.start;
-            let (earlier, size) = (&admitted[..index], model.largest_size(request));
+            let (earlier, size) = (&admitted[..index], model.largest_limit_size(request));
             // A response that costs more than its hold revokes no leases.
             let overruns = earlier
                 .iter()
@@ -218,7 +219,7 @@ impl Checker<'_> {
             let excess = |model: &LimitModel, counts: &dyn Fn(&Reply) -> bool| {
                 let counted = earlier.iter().filter(|(reply, _)| counts(reply));
                 let used = model.min_usage(counted.map(|(_, usage)| *usage), request, request_max);
-                used - model.largest_size(request) - overruns - EPSILON
+                used - model.largest_limit_size(request) - overruns - EPSILON
             };
             if excess(&model, &|_| true) <= 0.0 {
                 continue;
@@ -231,26 +232,26 @@ impl Checker<'_> {
                     && match self.fault_class {
                         FaultClass::NoFault => false,
                         FaultClass::FaultyNode => {
-                            let per_node = (self.scenario.nodes as u64 * request_max) as f64;
+                            let per_node = (self.scenario.initial_node_count as u64 * request_max) as f64;
                             visible <= per_node.max(size / 4.0 * self.scenario.affected_nodes.len() as f64)
                         }
                         // Once the network has healed, a node can use the rest of the other side's limit.
                         FaultClass::Partition => {
                             reply.at >= self.scenario.situation_interval.end
-                                && excess(&model.for_partition(), &|_| true) <= 0.0
+                                && excess(&model.for_both_partition_sides(), &|_| true) <= 0.0
                         }
                         // The holds of an evicted key are forgotten.
                         FaultClass::FullTable => rule.hit_source != HitSource::Requests && visible <= size,
                     };
-            self.over_admission = self.over_admission.max(visible / size);
+            self.over_admission_ratio_max = self.over_admission_ratio_max.max(visible / size);
             let detail = format!("{visible:.1} over {size} of rule {rule_index}: {reply:?}");
-            self.record_deviation("excess", is_permitted, detail);
+            self.record_excusable_violation("excess", is_permitted, detail);
         }
     }
 
     /// Returns the latest time at which a bucket can charge a request again. That can happen if the request is in transit when
     /// an arbiter changes, or on a faulty node.
-    fn double_charge_time(&self, index: usize, reply: &Reply) -> Option<Duration> {
+    fn latest_double_charge_time(&self, index: usize, reply: &Reply) -> Option<Duration> {
         let (usage, replication) = (self.usage(index, reply), self.scenario.replication_delay());
         let fault = self
             .is_from_faulty_node(reply)
@@ -266,7 +267,7 @@ impl Checker<'_> {
 
     /// Returns whether rule `index` has room for the request of `reply` even if all `others` are admitted.
     fn has_capacity<'a>(&self, index: usize, reply: &Reply, others: impl Iterator<Item = &'a Reply>) -> bool {
-        let model = self.scenario.model(index, reply.request.client);
+        let model = self.scenario.limit_model(index, reply.request.client);
         let others = others.filter(|other| !std::ptr::eq(*other, reply)).map(|other| {
             let mut usage = self.usage(index, other);
             // A request waits for the holds of failed logins, unless a fault delays their end.
@@ -278,14 +279,14 @@ impl Checker<'_> {
             if self.fault_class == FaultClass::FullTable && self.overlaps_fault(reply) {
                 (usage.provisional_hits, usage.cost) = (2 * usage.provisional_hits, 2 * usage.cost);
             }
-            if let Some(end) = self.double_charge_time(index, other) {
+            if let Some(end) = self.latest_double_charge_time(index, other) {
                 (usage.provisional_hits, usage.cost) = (2 * usage.provisional_hits, 2 * usage.cost);
                 (usage.decided_at, usage.ended_at) = (usage.decided_at.max(end), usage.ended_at.max(end));
             }
             usage
         });
         let request = self.usage(index, reply);
-        model.max_usage(others, &request) <= model.smallest_size(&request) + EPSILON
+        model.max_usage(others, &request) <= model.smallest_limit_size(&request) + EPSILON
     }
 
     /// Checks the `replies` to one client against the fault table's "Early denials" column.
@@ -295,10 +296,10 @@ impl Checker<'_> {
             let ReplyKind::Denied(denier) = reply.kind else {
                 continue;
             };
-            let mut own_rules = self.scenario.client_rules();
+            let mut own_rules = self.scenario.per_client_rules();
             let admitted = run.replies.iter().filter(|other| other.is_admitted());
             if !own_rules.all(|(index, _)| self.has_capacity(index, reply, replies.iter()))
-                || self.scenario.rules[denier].counts_all_clients
+                || self.scenario.rules[denier].is_shared_by_clients
                     && !self.has_capacity(denier, reply, admitted)
             {
                 continue;
@@ -307,7 +308,7 @@ impl Checker<'_> {
             let is_permitted = self.fault_class != FaultClass::FullTable
                 && (self.is_from_faulty_node(reply)
                     || reply.request.at <= *first.get_or_insert(reply.at) + GRACE_PERIOD);
-            self.record_deviation(
+            self.record_excusable_violation(
                 "early denial",
                 self.overlaps_fault(reply) && is_permitted,
                 format!("{reply:?}"),
@@ -343,7 +344,7 @@ impl Checker<'_> {
                     reply.at >= self.fault_interval.start && earliest.at < self.fault_interval.end;
                 let has_ended =
                     reply.request.at >= self.fault_interval.end && latest.at >= self.fault_interval.end;
-                self.record_deviation(
+                self.record_excusable_violation(
                     "missed ban",
                     is_delayed && !has_ended && self.fault_class != FaultClass::FullTable,
                     format!("{reply:?}"),
@@ -359,7 +360,7 @@ impl Checker<'_> {
             return;
         }
         let (event, queue) = (
-            scenario.model(0, client).event_interval(),
+            scenario.limit_model(0, client).reset_or_change_interval(),
             scenario.rules[0].queue_wait,
         );
         // A node may deny a request because a reset or a change has not reached it yet.
@@ -369,7 +370,7 @@ impl Checker<'_> {
             _ => true,
         };
         let is_slots = scenario
-            .client_rules()
+            .per_client_rules()
             .all(|(_, rule)| rule.limit.kind == LimitType::Concurrency);
         let hits = |reply: &Reply| {
             if is_slots {
@@ -410,17 +411,17 @@ impl Checker<'_> {
             .map_or(u64::MAX, |_| expected(PICK_START))
             .min(expected(PICK_END));
         let got: u64 = replies.iter().filter(|reply| reply.is_admitted()).map(hits).sum();
-        self.stats.admitted_hits = (
-            self.stats.admitted_hits.0 + got.min(expected),
-            self.stats.admitted_hits.1 + expected,
+        self.stats.cluster_and_reference_hits = (
+            self.stats.cluster_and_reference_hits.0 + got.min(expected),
+            self.stats.cluster_and_reference_hits.1 + expected,
         );
         // Only whole requests are admitted.
         let rounding = replies.iter().map(hits).max().unwrap_or(1) - 1;
         let is_charged_again = |reply: &&Reply| {
             reply.is_admitted()
                 && scenario
-                    .client_rules()
-                    .any(|(index, _)| self.double_charge_time(index, reply).is_some())
+                    .per_client_rules()
+                    .any(|(index, _)| self.latest_double_charge_time(index, reply).is_some())
         };
         let lost: u64 = replies.iter().filter(is_charged_again).map(hits).sum();
         if self.fault_class == FaultClass::NoFault
@@ -437,16 +438,18 @@ impl Checker<'_> {
     /// Checks the run against the fault table's "Finding" column.
     fn check_findings(&mut self, run: &RunResult) {
         let takeover = (!run.arbiter_changes.is_empty()).then(|| "a takeover".to_owned());
-        match (self.fault_class, self.first_deviation.take().or(takeover)) {
-            (FaultClass::NoFault, _) if run.findings.is_empty() => {}
-            (FaultClass::NoFault, _) => self.record_violation("false alarm", format!("{:?}", run.findings)),
+        match (self.fault_class, self.first_excused_violation.take().or(takeover)) {
+            (FaultClass::NoFault, _) if run.finding_codes.is_empty() => {}
+            (FaultClass::NoFault, _) => {
+                self.record_violation("false alarm", format!("{:?}", run.finding_codes));
+            }
             (row, Some(cause))
                 if !row
                     .expected_findings()
                     .iter()
-                    .any(|code| run.findings.contains(code)) =>
+                    .any(|code| run.finding_codes.contains(code)) =>
             {
-                self.record_violation("unreported", format!("{cause}, with {:?}", run.findings));
+                self.record_violation("unreported", format!("{cause}, with {:?}", run.finding_codes));
             }
             _ => {}
         }
@@ -461,26 +464,29 @@ impl Checker<'_> {
             .filter(|reply| !can_queue && !self.is_from_faulty_node(reply));
         let waits = Vec::from_iter(prompt.map(|reply| reply.at - reply.request.at));
         let stats = &mut *self.stats;
-        stats.waits.extend(waits);
-        stats.over_admission = (
-            stats.over_admission.0 + self.over_admission,
-            stats.over_admission.1.max(self.over_admission),
+        stats.request_waits.extend(waits);
+        stats.over_admission_sum_and_max = (
+            stats.over_admission_sum_and_max.0 + self.over_admission_ratio_max,
+            stats
+                .over_admission_sum_and_max
+                .1
+                .max(self.over_admission_ratio_max),
         );
-        (stats.datagrams, stats.runs) = (stats.datagrams + run.datagrams, stats.runs + 1);
+        (stats.datagrams, stats.run_count) = (stats.datagrams + run.datagram_count, stats.run_count + 1);
     }
 }
 
 impl fmt::Display for AccuracyStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut waits, runs) = (self.waits.clone(), f64::from(self.runs));
+        let (mut waits, runs) = (self.request_waits.clone(), f64::from(self.run_count));
         waits.sort_unstable();
         let mean = waits.iter().sum::<Duration>().div_f64(waits.len().max(1) as f64);
         write!(
             f,
             "excess {:.1}% (worst {:.0}%), throughput {:.1}%, {:.2} early denials, wait {:.1} ms (p99 {} ms), {:.0} datagrams",
-            100.0 * self.over_admission.0 / runs,
-            100.0 * self.over_admission.1,
-            100.0 * self.admitted_hits.0 as f64 / self.admitted_hits.1 as f64,
+            100.0 * self.over_admission_sum_and_max.0 / runs,
+            100.0 * self.over_admission_sum_and_max.1,
+            100.0 * self.cluster_and_reference_hits.0 as f64 / self.cluster_and_reference_hits.1 as f64,
             self.early_denials as f64 / runs,
             1_000.0 * mean.as_secs_f64(),
             waits.get(waits.len() * 99 / 100).map_or(0, Duration::as_millis),

@@ -7,7 +7,7 @@ use super::model::{Limit, LimitType};
 use super::run::simulate;
 use super::scenario::{Arrival, MS, Rule, SECOND, Scenario, Situation};
 
-const START_TIME: Duration = Duration::from_secs(7);
+const SITUATION_STARTS_AT: Duration = Duration::from_secs(7);
 
 impl Scenario {
     /// Returns three nodes 10 ms apart, of which the `affected` ones have a fault of five seconds.
@@ -17,9 +17,9 @@ impl Scenario {
         Self {
             seed: 24,
             situation,
-            situation_interval: START_TIME..START_TIME + 5 * SECOND,
-            nodes: 3,
-            final_nodes: 3,
+            situation_interval: SITUATION_STARTS_AT..SITUATION_STARTS_AT + 5 * SECOND,
+            initial_node_count: 3,
+            final_node_count: 3,
             round_trip: 10 * MS,
             affected_nodes: affected.to_vec(),
             rules: vec![Rule::new(limit)],
@@ -36,7 +36,7 @@ impl Scenario {
             client,
             hits: 1,
             duration: 20 * SECOND,
-            cost: 1,
+            response_cost: 1,
         };
         self.arrivals
             .extend((0..self.rules[0].limit.size).map(|_| request));
@@ -51,21 +51,21 @@ impl Scenario {
 #[test]
 fn a_node_that_was_declared_dead_spends_no_grant_from_before_its_stall() {
     let mut scenario = Scenario::three_nodes(Situation::Stall, &[1], LimitType::Bucket(10), 40);
-    scenario.add_burst(0, 1, START_TIME - 7 * MS);
-    scenario.add_burst(0, 2, START_TIME + 4 * SECOND);
-    scenario.add_burst(0, 2, START_TIME + 9 * SECOND);
+    scenario.add_burst(0, 1, SITUATION_STARTS_AT - 7 * MS);
+    scenario.add_burst(0, 2, SITUATION_STARTS_AT + 4 * SECOND);
+    scenario.add_burst(0, 2, SITUATION_STARTS_AT + 9 * SECOND);
     scenario.assert_guarantees();
 }
 
 #[test]
 fn a_successor_knows_the_tokens_that_a_stalled_arbiter_has_just_spent() {
     let mut scenario = Scenario::three_nodes(Situation::Stall, &[0], LimitType::Bucket(10), 40);
-    scenario.situation_interval.end = START_TIME + 2 * SECOND;
+    scenario.situation_interval.end = SITUATION_STARTS_AT + 2 * SECOND;
     for client in 0..4 {
-        scenario.add_burst(client.into(), 0, START_TIME - (client + 1) * 5 * MS);
+        scenario.add_burst(client.into(), 0, SITUATION_STARTS_AT - (client + 1) * 5 * MS);
         // Half of the burst needs no recall.
         scenario.arrivals.truncate(scenario.arrivals.len() - 20);
-        scenario.add_burst(client.into(), 1, START_TIME + SECOND);
+        scenario.add_burst(client.into(), 1, SITUATION_STARTS_AT + SECOND);
     }
     scenario.assert_guarantees();
 }

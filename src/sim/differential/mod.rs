@@ -97,7 +97,7 @@ fn a_full_table_costs_as_much_as_on_one_node() {
 fn a_silent_peer_causes_no_denial_by_a_shared_limit_with_twice_the_room() {
     let is_silent = |seed: &u64| matches!(Situation::from_seed(*seed), Situation::Stall | Situation::Crash);
     let scenarios = (0..240).filter(is_silent).map(Scenario::generate);
-    for scenario in scenarios.filter(|scenario| scenario.rules.iter().any(|rule| rule.counts_all_clients)) {
+    for scenario in scenarios.filter(|scenario| scenario.rules.iter().any(|rule| rule.is_shared_by_clients)) {
         let by_shared_limit = ReplyKind::Denied(scenario.rules.len() - 1);
         for answer in run::simulate(&scenario).replies {
             assert_ne!(answer.kind, by_shared_limit, "seed {}: {scenario}", scenario.seed);

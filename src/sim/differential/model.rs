@@ -24,7 +24,7 @@ pub(super) struct Limit {
 
 /// The timing and cost of one request under one limit.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Usage {
+pub(super) struct RequestUsage {
     pub(super) sent_at: Duration,
     pub(super) decided_at: Duration,
     /// The time at which the request is counted in its window: on admission, or with the response.
@@ -62,7 +62,7 @@ impl Limit {
     }
 
     /// Returns the weight of the previous window.
-    fn previous_weight(self, at: Duration) -> f64 {
+    fn previous_window_weight(self, at: Duration) -> f64 {
         let period = self.period.as_millis();
         let left = (period - at.as_millis() % period) as f64 / period as f64;
         if self.kind == LimitType::Sliding {
@@ -82,7 +82,7 @@ impl Limit {
 
 impl LimitModel {
     /// Returns the limits that a node can have applied to `request`.
-    fn limits(&self, request: &Usage) -> [Limit; 2] {
+    fn possible_limits(&self, request: &RequestUsage) -> [Limit; 2] {
         match &self.limit_change {
             Some((during, after)) if request.sent_at >= during.end => [*after; 2],
             Some((during, after)) if request.decided_at >= during.start => [self.limit, *after],
@@ -90,19 +90,19 @@ impl LimitModel {
         }
     }
 
-    pub(super) fn largest_size(&self, request: &Usage) -> f64 {
-        let [one, other] = self.limits(request);
+    pub(super) fn largest_limit_size(&self, request: &RequestUsage) -> f64 {
+        let [one, other] = self.possible_limits(request);
         one.size.max(other.size) as f64
     }
 
-    pub(super) fn smallest_size(&self, request: &Usage) -> f64 {
-        let [one, other] = self.limits(request);
+    pub(super) fn smallest_limit_size(&self, request: &RequestUsage) -> f64 {
+        let [one, other] = self.possible_limits(request);
         one.size.min(other.size) as f64
     }
 
     /// Returns two amounts of tokens gained during `span`: with a rate change applied at the start of its interval, and at the
     /// end.
-    fn refills(&self, span: Range<Duration>) -> [f64; 2] {
+    fn possible_refills(&self, span: Range<Duration>) -> [f64; 2] {
         let (during, after) = self.limit_change.clone().unwrap_or((span.clone(), self.limit));
         [during.start, during.end].map(|at| {
             let before = self.limit.refill(at.min(span.end).saturating_sub(span.start));
@@ -114,8 +114,8 @@ impl LimitModel {
     /// window can weigh `discount` hits less.
     pub(super) fn min_usage(
         &self,
-        earlier: impl Iterator<Item = Usage>,
-        request: &Usage,
+        earlier: impl Iterator<Item = RequestUsage>,
+        request: &RequestUsage,
         discount: u64,
     ) -> f64 {
         let (limit, now) = (self.limit, request.decided_at);
@@ -126,19 +126,20 @@ impl LimitModel {
                 .as_ref()
                 .filter(|(during, _)| !during.is_empty() && during.start <= now)
                 .map(|(during, _)| during.end);
-            let is_running =
-                |other: &Usage| other.ended_at > now && since.is_none_or(|since| other.decided_at >= since);
+            let is_running = |other: &RequestUsage| {
+                other.ended_at > now && since.is_none_or(|since| other.decided_at >= since)
+            };
             return 1.0 + earlier.filter(is_running).count() as f64;
         }
         let reset = self.reset_interval.as_ref().filter(|reset| now >= reset.start);
         // On a single node, the holds on a bucket outlast a reset.
         let is_bucket = matches!(limit.kind, LimitType::Bucket(_));
-        let stays = |other: &Usage, reset: &Range<Duration>| {
+        let stays = |other: &RequestUsage, reset: &Range<Duration>| {
             is_bucket && reset.is_empty() && other.counted_at > reset.end
         };
         let earlier = earlier
             .filter(|other| reset.is_none_or(|reset| other.sent_at >= reset.end || stays(other, reset)));
-        let hits = |other: &Usage| match () {
+        let hits = |other: &RequestUsage| match () {
             () if other.replicated_at <= request.sent_at => other.cost as f64,
             () if other.ended_at > now => other.provisional_hits as f64,
             () => other.cost.min(other.provisional_hits) as f64,
@@ -154,10 +155,10 @@ impl LimitModel {
             });
             let taken = Vec::from_iter(taken.chain([(request.sent_at, request.provisional_hits as f64)]));
             let refill = |from| {
-                let [one, other] = self.refills(from..now + self.refill_slack);
+                let [one, other] = self.possible_refills(from..now + self.refill_slack);
                 one.max(other)
             };
-            let missing = max_deficit(taken.iter().copied(), refill);
+            let missing = max_token_deficit(taken.iter().copied(), refill);
             let Some((during, after)) = self
                 .limit_change
                 .as_ref()
@@ -167,10 +168,11 @@ impl LimitModel {
             };
             // A smaller burst empties the bucket, but adds no debt.
             let before = taken.iter().copied().filter(|(at, _)| *at < during.start);
-            let debt = max_deficit(before, |from| limit.refill(during.start - from)) - limit.size as f64;
+            let debt =
+                max_token_deficit(before, |from| limit.refill(during.start - from)) - limit.size as f64;
             let at_change = (during.start, after.size as f64 + debt.max(0.0));
             let later = taken.into_iter().filter(|(at, _)| *at >= during.end);
-            return missing.min(max_deficit(later.chain([at_change]), refill));
+            return missing.min(max_token_deficit(later.chain([at_change]), refill));
         }
         let (mut current, mut previous) = (request.provisional_hits as f64, 0.0);
         for other in earlier {
@@ -181,11 +183,15 @@ impl LimitModel {
                 _ => {}
             }
         }
-        current + (previous * limit.previous_weight(now) - discount as f64).max(0.0)
+        current + (previous * limit.previous_window_weight(now) - discount as f64).max(0.0)
     }
 
     /// Returns the highest possible usage if `request` and all `others` were admitted.
-    pub(super) fn max_usage(&self, others: impl Iterator<Item = Usage>, request: &Usage) -> f64 {
+    pub(super) fn max_usage(
+        &self,
+        others: impl Iterator<Item = RequestUsage>,
+        request: &RequestUsage,
+    ) -> f64 {
         let limit = self.limit;
         let others = others.filter(|other| other.sent_at <= request.decided_at);
         if limit.kind == LimitType::Concurrency {
@@ -196,32 +202,32 @@ impl LimitModel {
             .as_ref()
             .filter(|reset| request.sent_at >= reset.end);
         let others = others.filter(|other| reset.is_none_or(|reset| other.replicated_at >= reset.start));
-        let hits = |other: &Usage| match () {
+        let hits = |other: &RequestUsage| match () {
             () if other.replicated_at <= request.sent_at => other.cost as f64,
             () => other.cost.max(other.provisional_hits) as f64,
         };
         if let LimitType::Bucket(_) = limit.kind {
-            let taken_at = |other: &Usage| match () {
+            let taken_at = |other: &RequestUsage| match () {
                 () if other.cost == other.provisional_hits => other.decided_at,
                 () => other.ended_at,
             };
             let taken = others.map(|other| (taken_at(&other), hits(&other)));
-            return max_deficit(
+            return max_token_deficit(
                 taken.chain([(request.sent_at, request.provisional_hits as f64)]),
                 |from| {
-                    let [one, other] = self.refills(from + self.replication_delay..request.sent_at);
+                    let [one, other] = self.possible_refills(from + self.replication_delay..request.sent_at);
                     one.min(other)
                 },
             );
         }
-        let weight = |other: &Usage| match () {
+        let weight = |other: &RequestUsage| match () {
             () if limit.window_index(other.decided_at)
                 < limit.window_index(request.sent_at).saturating_sub(1) =>
             {
                 0.0
             }
             () if limit.window_index(other.decided_at) < limit.window_index(request.sent_at) => {
-                limit.previous_weight(request.sent_at)
+                limit.previous_window_weight(request.sent_at)
             }
             () => 1.0,
         };
@@ -229,7 +235,7 @@ impl LimitModel {
     }
 
     /// Returns this limit for the two sides of a partition together.
-    pub(super) fn for_partition(&self) -> Self {
+    pub(super) fn for_both_partition_sides(&self) -> Self {
         let kind = match self.limit.kind {
             LimitType::Bucket(rate) => LimitType::Bucket(2 * rate),
             kind => kind,
@@ -246,7 +252,7 @@ impl LimitModel {
     }
 
     /// Returns the interval in which the nodes apply a reset or a change.
-    pub(super) fn event_interval(&self) -> Option<Range<Duration>> {
+    pub(super) fn reset_or_change_interval(&self) -> Option<Range<Duration>> {
         let change = self.limit_change.as_ref().map(|(during, _)| during);
         self.reset_interval.as_ref().or(change).cloned()
     }
@@ -273,7 +279,7 @@ impl LimitModel {
 
 /// Returns the tokens missing from a bucket: the maximum, over all start times, of the tokens `taken` minus the `refill` since
 /// then.
-fn max_deficit(taken: impl Iterator<Item = (Duration, f64)>, refill: impl Fn(Duration) -> f64) -> f64 {
+fn max_token_deficit(taken: impl Iterator<Item = (Duration, f64)>, refill: impl Fn(Duration) -> f64) -> f64 {
     let mut taken = Vec::from_iter(taken);
     taken.sort_by_key(|(at, _)| *at);
     let (mut sum, mut max_deficit) = (0.0, 0.0_f64);
@@ -285,20 +291,20 @@ fn max_deficit(taken: impl Iterator<Item = (Duration, f64)>, refill: impl Fn(Dur
 }
 
 /// A reference limiter: a single node with the limits of one client.
-pub(super) struct SingleNode {
+pub(super) struct ReferenceLimiter {
     /// Each limit, with the requests that it has admitted.
-    limits: Vec<(LimitModel, Vec<Usage>)>,
+    limits: Vec<(LimitModel, Vec<RequestUsage>)>,
     /// The longest wait in the queue.
-    wait_max: Duration,
+    queue_wait_max: Duration,
     /// The time at which the previous request left the queue.
     last_dequeued_at: Duration,
 }
 
-impl SingleNode {
+impl ReferenceLimiter {
     pub(super) fn new(limits: impl Iterator<Item = LimitModel>, wait_max: Duration) -> Self {
         Self {
             limits: limits.map(|model| (model, Vec::new())).collect(),
-            wait_max,
+            queue_wait_max: wait_max,
             last_dequeued_at: Duration::ZERO,
         }
     }
@@ -308,14 +314,14 @@ impl SingleNode {
     pub(super) fn admit(
         &mut self,
         at: Duration,
-        usage_at: impl Fn(usize, Duration) -> Usage,
+        usage_at: impl Fn(usize, Duration) -> RequestUsage,
     ) -> Option<Duration> {
         let mut now = at.max(self.last_dequeued_at);
         loop {
             self.last_dequeued_at = now;
             let fits = self.limits.iter().enumerate().all(|(index, (model, admitted))| {
                 let request = usage_at(index, now);
-                model.min_usage(admitted.iter().copied(), &request, 0) <= model.largest_size(&request)
+                model.min_usage(admitted.iter().copied(), &request, 0) <= model.largest_limit_size(&request)
             });
             if fits {
                 for (index, (_, admitted)) in self.limits.iter_mut().enumerate() {
@@ -325,8 +331,11 @@ impl SingleNode {
             }
             now += Duration::from_millis(2);
             // A queue denies the requests that only a future event would admit.
-            let mut events = self.limits.iter().filter_map(|(model, _)| model.event_interval());
-            if now > at + self.wait_max || events.any(|event| at < event.start && event.start <= now) {
+            let mut events = self
+                .limits
+                .iter()
+                .filter_map(|(model, _)| model.reset_or_change_interval());
+            if now > at + self.queue_wait_max || events.any(|event| at < event.start && event.start <= now) {
                 return None;
             }
         }

@@ -14,13 +14,13 @@ use super::model::{Limit, LimitType};
 use super::scenario::{Arrival, DENIALS_PER_BAN, HitSource, MS, Rule, SECOND, Scenario, Situation, TICK};
 use crate::cluster::cpu::{Cpu, FAILURE_TIMEOUT};
 use crate::cluster::fault::Fault;
-use crate::cluster::network::Link;
-use crate::requests::request::{Exchange, Request};
+use crate::cluster::network::LinkConfig;
+use crate::requests::request::{Request, UpstreamExchange};
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// The CPU time per byte of a datagram.
-const TIME_PER_BYTE: Duration = Duration::from_nanos(30);
+const CPU_TIME_PER_BYTE: Duration = Duration::from_nanos(30);
 /// The possible CPU times per byte on a slow node, in nanoseconds. Expensive messages simulate the load of many other clients.
 const SLOW_NANOS_PER_BYTE: [u64; 3] = [300, 3_000, 10_000];
 /// The minimum and maximum time that membership takes to spread a change.
@@ -49,10 +49,10 @@ pub(super) struct RunResult {
     /// The replies in the order of their decisions. Requests that were waiting on a node when it crashed have none.
     pub(super) replies: Vec<Reply>,
     /// The findings that `weir status` shows at the end.
-    pub(super) findings: BTreeSet<&'static str>,
+    pub(super) finding_codes: BTreeSet<&'static str>,
     /// The intervals in which a node changed its arbiters, since the start of the situation.
     pub(super) arbiter_changes: Vec<Range<Duration>>,
-    pub(super) datagrams: u64,
+    pub(super) datagram_count: u64,
 }
 
 enum Step {
@@ -60,16 +60,16 @@ enum Step {
     StartSituation,
     ChangeLimit(usize),
     UpdateMembership,
-    NextOperation,
+    AdvanceRollout,
 }
 
 /// A step of a restart or of scaling. Each waits for the previous one.
 #[derive(Clone, Copy)]
-enum Operation {
+enum RolloutStep {
     Drain(usize),
     Leave(usize),
     Start(usize),
-    Serve(usize),
+    StartServing(usize),
 }
 
 pub(super) struct Runner<'s> {
@@ -80,7 +80,7 @@ pub(super) struct Runner<'s> {
     requests: Vec<Arrival>,
     /// The nodes that get requests.
     serving_nodes: Vec<usize>,
-    operations: VecDeque<Operation>,
+    rollout_steps: VecDeque<RolloutStep>,
     arbiter_changes: Vec<Range<Duration>>,
     /// The key whose decisions and lease messages are printed.
     traced_key: Option<String>,
@@ -97,7 +97,7 @@ fn client_key(client: u64) -> KeyHash {
 }
 
 /// Returns the limits of `rule` in configuration syntax, with the given main limit.
-pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<String> {
+pub(super) fn format_limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<String> {
     let seconds = period.as_secs();
     let limit = match kind {
         LimitType::Fixed | LimitType::Sliding => format!("{size}/{seconds}s"),
@@ -114,13 +114,13 @@ pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<St
 }
 
 /// Builds the rules of `scenario`, using `first` as the limit of the first rule.
-fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
+fn build_rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
     let rule = |(index, text): (usize, &Rule)| {
-        let limits = limits(text, if index == 0 { first } else { text.limit });
+        let limits = format_limits(text, if index == 0 { first } else { text.limit });
         // IDs are hashes of names.
         let name = format!("r{}-{index}", scenario.seed);
         let mut rule = weir_core::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
-        if text.counts_all_clients {
+        if text.is_shared_by_clients {
             rule.count_by = CountBy::All;
         }
         if text.limit.kind == LimitType::Sliding {
@@ -136,21 +136,21 @@ fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
     scenario.rules.iter().enumerate().map(rule).collect()
 }
 
-fn cpu(scenario: &Scenario, node: usize) -> Cpu {
+fn build_cpu(scenario: &Scenario, node: usize) -> Cpu {
     let (mut cpu, during, variant) = (
         Cpu::default(),
         scenario.situation_interval.clone(),
         scenario.seed / 12,
     );
-    cpu.time_per_byte = TIME_PER_BYTE;
+    cpu.time_per_byte = CPU_TIME_PER_BYTE;
     cpu.throttled_time_per_byte = Duration::from_nanos(SLOW_NANOS_PER_BYTE[(variant % 3) as usize]);
     match scenario.situation {
         _ if !scenario.affected_nodes.contains(&node) => {}
-        Situation::Stall => (cpu.stall, cpu.runs_timers_first) = (during, variant % 2 == 1),
-        Situation::SlowNode => (cpu.throttle, cpu.quota) = (during, 5 * MS),
+        Situation::Stall => (cpu.stall_interval, cpu.runs_timers_before_socket) = (during, variant % 2 == 1),
+        Situation::SlowNode => (cpu.throttle_interval, cpu.quota) = (during, 5 * MS),
         Situation::SlowCluster => {
             let phase = u32::try_from(node * 37 % 100).unwrap() * MS;
-            (cpu.throttle, cpu.quota) = (during.start + phase..during.end, 10 * MS);
+            (cpu.throttle_interval, cpu.quota) = (during.start + phase..during.end, 10 * MS);
         }
         _ => {}
     }
@@ -160,9 +160,9 @@ fn cpu(scenario: &Scenario, node: usize) -> Cpu {
 impl<'s> Runner<'s> {
     pub(super) fn new(scenario: &'s Scenario) -> Self {
         let traced_key = std::env::var("WEIR_SCENARIO_CLIENT").ok();
-        let is_lossy = scenario.situation == Situation::Loss;
+        let is_lossy = scenario.situation == Situation::PacketLoss;
         let config = WorldConfig {
-            link: Link {
+            link: LinkConfig {
                 delay: scenario.round_trip / 2,
                 jitter: scenario.round_trip / 50,
                 loss: if is_lossy { 0.05 } else { 0.0 },
@@ -176,15 +176,15 @@ impl<'s> Runner<'s> {
                 _ => u32::try_from(4 * scenario.arrivals.len()).unwrap(),
             },
             ..WorldConfig::quiet(
-                scenario.nodes,
-                rules(scenario, scenario.rules[0].limit),
+                scenario.initial_node_count,
+                build_rules(scenario, scenario.rules[0].limit),
                 SyncMode::Gossip,
             )
         };
         let mut world = World::new(config, scenario.seed);
         world.set_confirmation_patience(WaitLimits::CAP);
         for (index, node) in world.nodes.iter_mut().enumerate() {
-            node.cpu = Some(cpu(scenario, index));
+            node.cpu = Some(build_cpu(scenario, index));
         }
         let mut runner = Self {
             scenario,
@@ -192,8 +192,8 @@ impl<'s> Runner<'s> {
             steps: BTreeMap::new(),
             last_step_id: 0,
             requests: scenario.arrivals.clone(),
-            serving_nodes: (0..scenario.nodes).collect(),
-            operations: VecDeque::new(),
+            serving_nodes: (0..scenario.initial_node_count).collect(),
+            rollout_steps: VecDeque::new(),
             arbiter_changes: Vec::new(),
             traced_key: traced_key.map(|client| format!("{:x?}", client_key(client.parse().unwrap()))),
         };
@@ -210,11 +210,11 @@ impl<'s> Runner<'s> {
             let ((at, _), step) = entry.remove_entry();
             self.run_until(at);
             match step {
-                Step::Request(id) => self.send(id),
+                Step::Request(id) => self.send_request(id),
                 Step::StartSituation => self.start_situation(),
                 Step::ChangeLimit(node) => self.change_limit(node),
-                Step::UpdateMembership => self.world.schedule_detection(),
-                Step::NextOperation => self.run_operations(),
+                Step::UpdateMembership => self.world.schedule_membership_detection(),
+                Step::AdvanceRollout => self.run_rollout_steps(),
             }
         }
     }
@@ -240,15 +240,15 @@ impl<'s> Runner<'s> {
         });
         // Membership reports a peer that has died without leaving.
         let mut findings = BTreeSet::from_iter((self.world.faults.crashes > 0).then_some("node-silent"));
-        for node in self.world.nodes.iter().filter(|node| node.alive) {
+        for node in self.world.nodes.iter().filter(|node| node.is_alive) {
             let (now, counters) = (node.now(self.world.now()), node.limiter.counters());
             let health = node.replication.lease_health(now);
             findings.extend(lease_incidents(&health, counters, now.wall).iter().map(
                 |incident| match incident {
                     LeaseIncident::Timeout => "burst-protection-timeouts",
-                    LeaseIncident::Stall => "burst-protection-stalled",
-                    LeaseIncident::Lag => "burst-protection-lagging",
-                    LeaseIncident::Takeover(_) => "burst-protection-takeover",
+                    LeaseIncident::NodeStalled => "burst-protection-stalled",
+                    LeaseIncident::NodeLagged => "burst-protection-lagging",
+                    LeaseIncident::ArbiterTakeover(_) => "burst-protection-takeover",
                 },
             ));
             let is_unreachable = health
@@ -261,9 +261,9 @@ impl<'s> Runner<'s> {
         }
         RunResult {
             replies: replies.collect(),
-            findings,
+            finding_codes: findings,
             arbiter_changes: self.arbiter_changes,
-            datagrams: self.world.datagrams_sent(),
+            datagram_count: self.world.datagrams_sent(),
         }
     }
 
@@ -298,33 +298,33 @@ impl<'s> Runner<'s> {
         self.world
             .nodes
             .iter()
-            .map(|node| node.replication.handovers())
+            .map(|node| node.replication.arbiter_change_count())
             .sum()
     }
 
     fn start_situation(&mut self) {
-        use Operation::{Drain, Leave, Serve, Start};
+        use RolloutStep::{Drain, Leave, Start, StartServing};
         let (scenario, during) = (self.scenario, self.scenario.situation_interval.clone());
-        let (nodes, first) = (scenario.nodes, scenario.affected_nodes[0]);
+        let (nodes, first) = (scenario.initial_node_count, scenario.affected_nodes[0]);
         match scenario.situation {
             Situation::Restarts => {
-                let restart = |node| [Drain(node), Leave(node), Start(node), Serve(node)];
-                self.operations.extend((0..nodes.min(3)).flat_map(restart));
+                let restart = |node| [Drain(node), Leave(node), Start(node), StartServing(node)];
+                self.rollout_steps.extend((0..nodes.min(3)).flat_map(restart));
             }
             Situation::Scaling => {
-                let leaving = (first..).take(nodes.saturating_sub(scenario.final_nodes));
-                let (leaving, joining) = (leaving.map(|node| node % nodes), nodes..scenario.final_nodes);
-                self.operations
+                let leaving = (first..).take(nodes.saturating_sub(scenario.final_node_count));
+                let (leaving, joining) = (leaving.map(|node| node % nodes), nodes..scenario.final_node_count);
+                self.rollout_steps
                     .extend(leaving.clone().map(Drain).chain(leaving.map(Leave)));
-                self.operations
-                    .extend(joining.clone().map(Start).chain(joining.map(Serve)));
+                self.rollout_steps
+                    .extend(joining.clone().map(Start).chain(joining.map(StartServing)));
             }
-            Situation::Reset => {
+            Situation::ClientReset => {
                 let (node, wall) = (
                     &self.world.nodes[first],
                     self.world.nodes[first].now(during.start).wall,
                 );
-                for (index, _) in scenario.client_rules() {
+                for (index, _) in scenario.per_client_rules() {
                     for client in self.even_numbered_clients() {
                         node.limiter.reset(index, client_key(client), wall).unwrap();
                     }
@@ -345,20 +345,20 @@ impl<'s> Runner<'s> {
             }
             Situation::Crash => {
                 self.serving_nodes.retain(|node| *node != first);
-                self.inject_unannounced(&Fault::Crash { node: first });
+                self.inject_silent_fault(&Fault::Crash { node: first });
             }
-            Situation::Partition => self.inject_unannounced(&Fault::Partition {
+            Situation::Partition => self.inject_silent_fault(&Fault::Partition {
                 side: scenario.affected_nodes.clone(),
                 one_way: false,
                 lasts: during.end - during.start,
             }),
             _ => {}
         }
-        self.run_operations();
+        self.run_rollout_steps();
     }
 
     /// Injects a `fault` that membership notices only by the silence of a node.
-    fn inject_unannounced(&mut self, fault: &Fault) {
+    fn inject_silent_fault(&mut self, fault: &Fault) {
         self.world.config.detection = (FAILURE_TIMEOUT, FAILURE_TIMEOUT + DETECTION_DELAY.1);
         self.world.inject(fault);
         self.world.config.detection = DETECTION_DELAY;
@@ -371,7 +371,7 @@ impl<'s> Runner<'s> {
 
     fn change_limit(&mut self, node: usize) {
         let ((limit, is_for_all), at) = (self.scenario.limit_change, &self.world.nodes[node]);
-        let (rules, wall) = (rules(self.scenario, limit), at.now(self.world.now()).wall);
+        let (rules, wall) = (build_rules(self.scenario, limit), at.now(self.world.now()).wall);
         if is_for_all {
             at.limiter.set_rules(rules, wall);
         } else {
@@ -381,47 +381,47 @@ impl<'s> Runner<'s> {
                     String::new(),
                 );
                 let (limits, until) = (vec![rules[0].windows[0]], wall.plus(600 * SECOND));
-                let written = at
-                    .limiter
-                    .clients()
-                    .write(OverrideKind::Limits, client, limits, until, wall);
+                let written =
+                    at.limiter
+                        .clients()
+                        .set_override(OverrideKind::Limits, client, limits, until, wall);
                 written.unwrap();
             }
         }
         self.world.wake_gossip(node, &[]).unwrap();
-        self.world.poll_woken().unwrap();
+        self.world.poll_woken_waiters().unwrap();
     }
 
-    fn run_operations(&mut self) {
-        while let Some(&operation) = self.operations.front() {
+    fn run_rollout_steps(&mut self) {
+        while let Some(&operation) = self.rollout_steps.front() {
             let (world, now) = (&self.world, self.world.now());
             match operation {
-                Operation::Drain(node) => self.serving_nodes.retain(|serving| *serving != node),
-                Operation::Leave(node) if !world.waits.has_requests(node) => {
+                RolloutStep::Drain(node) => self.serving_nodes.retain(|serving| *serving != node),
+                RolloutStep::Leave(node) if !world.waits.has_requests(node) => {
                     self.world.inject(&Fault::Leave { node });
                 }
-                Operation::Start(node) if world.nodes.get(node).is_none_or(|node| !node.alive) => {
+                RolloutStep::Start(node) if world.nodes.get(node).is_none_or(|node| !node.is_alive) => {
                     let is_new = node == world.nodes.len();
                     self.world.inject(&if is_new {
                         Fault::Join
                     } else {
                         Fault::Restart { node }
                     });
-                    self.world.nodes[node].cpu = Some(cpu(self.scenario, node));
+                    self.world.nodes[node].cpu = Some(build_cpu(self.scenario, node));
                 }
-                Operation::Serve(node)
+                RolloutStep::StartServing(node)
                     if now >= world.nodes[node].started_at() + READINESS_DELAY
                         && world.replication(node).is_caught_up() =>
                 {
                     self.serving_nodes.push(node);
                 }
-                _ => return self.schedule(now + 20 * MS, Step::NextOperation),
+                _ => return self.schedule(now + 20 * MS, Step::AdvanceRollout),
             }
-            self.operations.pop_front();
+            self.rollout_steps.pop_front();
         }
     }
 
-    fn send(&mut self, id: usize) {
+    fn send_request(&mut self, id: usize) {
         let (request, now) = (&mut self.requests[id], self.world.now());
         if !self.serving_nodes.contains(&request.node) {
             request.node = self.serving_nodes[id % self.serving_nodes.len()];
@@ -443,7 +443,7 @@ impl<'s> Runner<'s> {
             .enumerate()
             .map(|(index, rule)| Charge {
                 rule: index,
-                key: client_key(if rule.counts_all_clients {
+                key: client_key(if rule.is_shared_by_clients {
                     u64::MAX
                 } else {
                     arrival.client
@@ -455,10 +455,10 @@ impl<'s> Runner<'s> {
             wait: Duration::ZERO,
             stays: Duration::MAX,
         };
-        let exchange = Exchange {
-            id: Some(id),
+        let exchange = UpstreamExchange {
+            request_id: Some(id),
             duration: arrival.duration,
-            cost: arrival.cost,
+            response_cost: arrival.response_cost,
         };
         self.world.start_request(arrival.node, request, exchange).unwrap();
     }

@@ -8,13 +8,13 @@ use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use super::model::{Limit, LimitModel, LimitType, PICK_END, PickTime, SingleNode, Usage};
+use super::model::{Limit, LimitModel, LimitType, PICK_END, PickTime, ReferenceLimiter, RequestUsage};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
 /// The time by which the cluster has formed.
-const START_TIME: Duration = Duration::from_secs(6);
+const CLUSTER_FORMED_AT: Duration = Duration::from_secs(6);
 /// The default of `sync.tick`, with its jitter. A node sends its counts within this time.
 pub(super) const TICK: Duration = Duration::from_millis(110);
 /// The time for which a node reuses an arbiter's last reply to deny requests. Meanwhile it can miss a reset or a limit change.
@@ -25,13 +25,13 @@ pub(super) const DENIALS_PER_BAN: usize = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Situation {
     Healthy,
-    Loss,
+    PacketLoss,
     /// The nodes restart gracefully, one at a time.
     Restarts,
     /// Nodes join, or leave gracefully. The cluster may shrink to one node.
     Scaling,
     /// An operator resets the clients with even numbers.
-    Reset,
+    ClientReset,
     /// The first rule gets another limit, for all clients or for those with even numbers.
     LimitChange,
     Stall,
@@ -57,10 +57,10 @@ pub(super) enum FaultClass {
 impl Situation {
     const ALL: [Self; 12] = [
         Self::Healthy,
-        Self::Loss,
+        Self::PacketLoss,
         Self::Restarts,
         Self::Scaling,
-        Self::Reset,
+        Self::ClientReset,
         Self::LimitChange,
         Self::Stall,
         Self::Crash,
@@ -99,7 +99,7 @@ pub(super) struct Rule {
     pub(super) limit: Limit,
     pub(super) hit_source: HitSource,
     /// Whether the rule counts all clients together.
-    pub(super) counts_all_clients: bool,
+    pub(super) is_shared_by_clients: bool,
     pub(super) queue_wait: Option<Duration>,
     pub(super) ban_duration: Option<Duration>,
 }
@@ -113,7 +113,7 @@ pub(super) struct Arrival {
     pub(super) hits: u32,
     /// The time from admission to the response. `cost` is the cost that the response implies.
     pub(super) duration: Duration,
-    pub(super) cost: u64,
+    pub(super) response_cost: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -121,9 +121,9 @@ pub(super) struct Scenario {
     pub(super) seed: u64,
     pub(super) situation: Situation,
     pub(super) situation_interval: Range<Duration>,
-    /// The initial number of nodes. [`Situation::Scaling`] changes it to `final_nodes`.
-    pub(super) nodes: usize,
-    pub(super) final_nodes: usize,
+    /// The initial number of nodes. [`Situation::Scaling`] changes it to `final_node_count`.
+    pub(super) initial_node_count: usize,
+    pub(super) final_node_count: usize,
     pub(super) round_trip: Duration,
     /// The faulty nodes, or one side of the partition.
     pub(super) affected_nodes: Vec<usize>,
@@ -137,9 +137,9 @@ pub(super) struct Scenario {
 
 impl Arrival {
     /// Returns the request's usage under `rule` on a single node that admits it at `at`.
-    pub(super) fn usage(&self, rule: &Rule, at: Duration) -> Usage {
+    pub(super) fn usage(&self, rule: &Rule, at: Duration) -> RequestUsage {
         let hold = self.hits.into();
-        Usage {
+        RequestUsage {
             sent_at: at,
             decided_at: at,
             counted_at: if rule.hit_source == HitSource::Requests {
@@ -153,7 +153,7 @@ impl Arrival {
             cost: if rule.hit_source == HitSource::Requests {
                 hold
             } else {
-                self.cost
+                self.response_cost
             },
         }
     }
@@ -176,22 +176,22 @@ impl Scenario {
             Situation::LimitChange => pick(rng, &[0, 20, 400]),
             _ => 0,
         };
-        let from = START_TIME + rng.random_range(1_000..2_000) * MS;
-        let rules = client_rules(rng, situation);
+        let from = CLUSTER_FORMED_AT + rng.random_range(1_000..2_000) * MS;
+        let rules = random_client_rules(rng, situation);
         let mut scenario = Self {
             seed,
             situation,
             situation_interval: from..from + lasts * MS,
-            nodes,
-            final_nodes: match nodes {
+            initial_node_count: nodes,
+            final_node_count: match nodes {
                 _ if situation != Situation::Scaling => nodes,
                 1 | 16 => nodes + 1,
                 17 => 16,
                 _ => pick(rng, &[1, nodes - 1, nodes + 1, nodes + 2]),
             },
             round_trip: pick(rng, &[1, 1, 1, 4, 10, 40]) * MS,
-            affected_nodes: affected(rng, situation, nodes),
-            limit_change: changed_limit(rng, &rules[0]),
+            affected_nodes: pick_affected_nodes(rng, situation, nodes),
+            limit_change: random_limit_change(rng, &rules[0]),
             rules,
             arrivals: Vec::new(),
         };
@@ -207,18 +207,22 @@ impl Scenario {
     /// Returns the time that a count, a ban or a reset needs to reach all nodes. With loss, this includes some rounds of
     /// repair.
     pub(super) fn replication_delay(&self) -> Duration {
-        let rounds = if self.situation == Situation::Loss { 4 } else { 1 };
+        let rounds = if self.situation == Situation::PacketLoss {
+            4
+        } else {
+            1
+        };
         rounds * (TICK + self.round_trip)
     }
 
     /// Returns the model of rule `index` for `client`.
-    pub(super) fn model(&self, index: usize, client: u64) -> LimitModel {
+    pub(super) fn limit_model(&self, index: usize, client: u64) -> LimitModel {
         let (rule, is_even) = (&self.rules[index], client.is_multiple_of(2));
         let during =
             self.situation_interval.start..self.situation_interval.end + ARBITER_REPLY_TTL + self.round_trip;
         let is_changed =
             self.situation == Situation::LimitChange && index == 0 && (self.limit_change.1 || is_even);
-        let is_reset = self.situation == Situation::Reset && is_even && !rule.counts_all_clients;
+        let is_reset = self.situation == Situation::ClientReset && is_even && !rule.is_shared_by_clients;
         // Queued requests catch up on 50 ms of the rate.
         let catch_up = rule.queue_wait.map_or(MS, |_| 50 * MS);
         LimitModel {
@@ -230,16 +234,23 @@ impl Scenario {
         }
     }
 
-    pub(super) fn client_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
+    pub(super) fn per_client_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
         self.rules
             .iter()
             .enumerate()
-            .filter(|(_, rule)| !rule.counts_all_clients)
+            .filter(|(_, rule)| !rule.is_shared_by_clients)
     }
 
-    pub(super) fn reference_limiter(&self, client: u64, wait: Duration, moment: PickTime) -> SingleNode {
-        let models = self.client_rules().map(|(index, _)| self.model(index, client));
-        SingleNode::new(models.map(|model| model.on_one_node(moment)), wait)
+    pub(super) fn reference_limiter(
+        &self,
+        client: u64,
+        wait: Duration,
+        moment: PickTime,
+    ) -> ReferenceLimiter {
+        let models = self
+            .per_client_rules()
+            .map(|(index, _)| self.limit_model(index, client));
+        ReferenceLimiter::new(models.map(|model| model.on_one_node(moment)), wait)
     }
 
     fn add_clients(&mut self, rng: &mut SmallRng) {
@@ -250,14 +261,14 @@ impl Scenario {
             _ => pick(rng, &[1, 1, 1, 2, 5]).min(u32::try_from(size / 2).unwrap()),
         };
         // Nodes without requests notice a fault late.
-        let mut nodes = Vec::from_iter(0..self.nodes.max(self.final_nodes));
+        let mut nodes = Vec::from_iter(0..self.initial_node_count.max(self.final_node_count));
         nodes.shuffle(rng);
         nodes.truncate(pick(rng, &[2, 20, 20, 20]));
         let mut clients = 0..;
         let mut client = |rng: &mut SmallRng, lasts: &[u32]| Client {
             id: clients.next().unwrap(),
-            nodes: nodes.clone(),
-            hits: pick(rng, &[1, hits_max])..hits_max + 1,
+            target_nodes: nodes.clone(),
+            hits_per_request: pick(rng, &[1, hits_max])..hits_max + 1,
             duration: pick(rng, lasts) * MS,
             response_cost_halves: match hit_source {
                 HitSource::Responses => pick(rng, &[0, 1, 2, 4]),
@@ -266,7 +277,7 @@ impl Scenario {
         };
         let (Range { start, end }, size) = (self.situation_interval.clone(), usize::try_from(size).unwrap());
         let every = |period: Duration| {
-            let times = (0..).map(move |step| START_TIME + step * period);
+            let times = (0..).map(move |step| CLUSTER_FORMED_AT + step * period);
             times.take_while(move |at| *at < end + 4 * SECOND)
         };
         let long: &[u32] = if hit_source == HitSource::Failures {
@@ -308,7 +319,7 @@ impl Scenario {
             let at = start - rng.random_range(0..600) * MS;
             let requests = pick(rng, &[size / 2, size]) / hits_max as usize;
             let first = Client {
-                nodes: first_nodes,
+                target_nodes: first_nodes,
                 ..returning.clone()
             };
             self.arrivals.extend(first.burst(rng, at, requests));
@@ -335,11 +346,11 @@ impl Scenario {
         let Range { start, end } = self.situation_interval;
         self.arrivals.extend((0..clients).map(|index| Arrival {
             at: start + (end - start) * index / clients,
-            node: rng.random_range(0..self.nodes),
+            node: rng.random_range(0..self.initial_node_count),
             client: 100 + u64::from(index),
             hits: 1,
             duration: MS,
-            cost: 1,
+            response_cost: 1,
         }));
         self.arrivals.sort_by_key(|arrival| arrival.at);
     }
@@ -366,7 +377,7 @@ impl Scenario {
             &[LimitType::Fixed, LimitType::Bucket(size), LimitType::Concurrency],
         );
         self.rules.push(Rule {
-            counts_all_clients: true,
+            is_shared_by_clients: true,
             ..Rule::new(Limit {
                 kind,
                 size,
@@ -379,8 +390,8 @@ impl Scenario {
 #[derive(Clone)]
 struct Client {
     id: u64,
-    nodes: Vec<usize>,
-    hits: Range<u32>,
+    target_nodes: Vec<usize>,
+    hits_per_request: Range<u32>,
     duration: Duration,
     /// The cost of a response, in halves of the request's hits.
     response_cost_halves: u64,
@@ -391,14 +402,14 @@ impl Client {
     fn burst(&self, rng: &mut SmallRng, at: Duration, requests: usize) -> Vec<Arrival> {
         let spread = pick(rng, &[0, 1, 10]) * MS;
         let request = |_| {
-            let hits = rng.random_range(self.hits.clone());
+            let hits = rng.random_range(self.hits_per_request.clone());
             Arrival {
                 at: at + spread.mul_f64(rng.random()),
-                node: pick(rng, &self.nodes),
+                node: pick(rng, &self.target_nodes),
                 client: self.id,
                 hits,
                 duration: self.duration,
-                cost: u64::from(hits) * self.response_cost_halves / 2,
+                response_cost: u64::from(hits) * self.response_cost_halves / 2,
             }
         };
         (0..requests).map(request).collect()
@@ -410,7 +421,7 @@ impl Rule {
         Self {
             limit,
             hit_source: HitSource::Requests,
-            counts_all_clients: false,
+            is_shared_by_clients: false,
             queue_wait: None,
             ban_duration: None,
         }
@@ -421,7 +432,7 @@ pub(super) fn pick<T: Copy>(rng: &mut SmallRng, values: &[T]) -> T {
     *values.choose(rng).unwrap()
 }
 
-fn limit(rng: &mut SmallRng) -> Limit {
+fn random_limit(rng: &mut SmallRng) -> Limit {
     let (kind, period) = match rng.random_range(0..8) {
         0 | 1 => (LimitType::Fixed, pick(rng, &[SECOND, 2 * SECOND, HOUR])),
         2 => (LimitType::Sliding, pick(rng, &[SECOND, 2 * SECOND])),
@@ -433,22 +444,22 @@ fn limit(rng: &mut SmallRng) -> Limit {
     Limit { kind, size, period }
 }
 
-fn client_rules(rng: &mut SmallRng, situation: Situation) -> Vec<Rule> {
-    let mut first = Rule::new(limit(rng));
+fn random_client_rules(rng: &mut SmallRng, situation: Situation) -> Vec<Rule> {
+    let mut first = Rule::new(random_limit(rng));
     let has_costs = first.limit.kind != LimitType::Concurrency;
     match rng.random_range(0..8) {
         0 => first.queue_wait = Some(pick(rng, &[300, 1_500]) * MS),
         // A reset also lifts a ban.
-        1 if situation != Situation::Reset => first.ban_duration = Some(pick(rng, &[2 * SECOND, HOUR])),
+        1 if situation != Situation::ClientReset => first.ban_duration = Some(pick(rng, &[2 * SECOND, HOUR])),
         2 if has_costs => first.hit_source = HitSource::Failures,
         3 if has_costs => first.hit_source = HitSource::Responses,
-        4 | 5 => return vec![first, Rule::new(limit(rng))],
+        4 | 5 => return vec![first, Rule::new(random_limit(rng))],
         _ => {}
     }
     vec![first]
 }
 
-fn changed_limit(rng: &mut SmallRng, rule: &Rule) -> (Limit, bool) {
+fn random_limit_change(rng: &mut SmallRng, rule: &Rule) -> (Limit, bool) {
     let size = pick(rng, &[rule.limit.size.div_ceil(2), 2 * rule.limit.size]);
     let limit = match rule.limit.kind {
         LimitType::Bucket(rate) if rng.random_bool(0.5) => Limit {
@@ -460,7 +471,7 @@ fn changed_limit(rng: &mut SmallRng, rule: &Rule) -> (Limit, bool) {
     (limit, rng.random_bool(0.7))
 }
 
-fn affected(rng: &mut SmallRng, situation: Situation, nodes: usize) -> Vec<usize> {
+fn pick_affected_nodes(rng: &mut SmallRng, situation: Situation, nodes: usize) -> Vec<usize> {
     // Node 0 is an arbiter, and node 1 its successor.
     let first = pick(rng, &[0, 0, 1, nodes - 1]) % nodes;
     let count = match situation {
@@ -474,7 +485,7 @@ fn affected(rng: &mut SmallRng, situation: Situation, nodes: usize) -> Vec<usize
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nodes, situation, affected, during) = (
-            self.nodes,
+            self.initial_node_count,
             self.situation,
             &self.affected_nodes,
             &self.situation_interval,
@@ -485,18 +496,18 @@ impl fmt::Display for Scenario {
             self.round_trip
         )?;
         match situation {
-            Situation::Scaling => write!(f, " to {} nodes", self.final_nodes)?,
+            Situation::Scaling => write!(f, " to {} nodes", self.final_node_count)?,
             Situation::LimitChange => write!(f, " to {:?}", self.limit_change)?,
             _ => {}
         }
         for rule in &self.rules {
-            write!(f, "; {}", super::run::limits(rule, rule.limit).join(", "))?;
+            write!(f, "; {}", super::run::format_limits(rule, rule.limit).join(", "))?;
             f.write_str(if rule.limit.kind == LimitType::Sliding {
                 ", sliding"
             } else {
                 ""
             })?;
-            f.write_str(if rule.counts_all_clients { ", shared" } else { "" })?;
+            f.write_str(if rule.is_shared_by_clients { ", shared" } else { "" })?;
             if rule.hit_source != HitSource::Requests {
                 write!(f, ", {:?}", rule.hit_source)?;
             }

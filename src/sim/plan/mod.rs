@@ -16,13 +16,13 @@ use weir_core::decide::{Charge, WaitLimits};
 use weir_core::{Hits, KeyHash, LimitKind, RowKey, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
 
 use crate::checks::oracle::Violation;
-use crate::cluster::network::Link;
-use crate::cluster::node::EPOCH;
+use crate::cluster::network::LinkConfig;
+use crate::cluster::node::DEFAULT_WALL_CLOCK_ORIGIN;
 use crate::exact::{self, ExactLimiter, UPSTREAM_DELAY};
 use crate::requests::request::Request;
-use crate::world::config::{BoundedWorld, WorldConfig};
+use crate::world::config::{BoundedWorldConfig, WorldConfig};
 use crate::world::state::World;
-use report::{PlanOutcome, PlanReport, Waits, percentiles, rounded};
+use report::{PlanOutcome, PlanReport, WaitStats, convergence_percentiles, rounded};
 
 /// The maximum number of requests in a plan, which take some minutes to simulate.
 const REQUESTS_MAX: f64 = 5_000_000.0;
@@ -32,7 +32,7 @@ const DATAGRAMS_MAX: u64 = 200_000_000;
 
 /// The maximum number of peer counts that all nodes store together. At about 40 bytes each, they fit a typical machine's free
 /// memory.
-const PEER_COUNTS_MAX: u64 = 60_000_000;
+const STORED_PEER_ROWS_MAX: u64 = 60_000_000;
 
 /// The time before the traffic starts, in which the nodes discover each other.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -58,7 +58,7 @@ const DATAGRAM_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The distribution of requests over clients and time. Each request goes to a random node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Pattern {
+pub enum TrafficPattern {
     /// All clients send at the same rate, at random times (Poisson).
     Even,
     /// The nth client sends 1/n as many requests as the first (Zipf's law with exponent 1).
@@ -69,7 +69,7 @@ pub enum Pattern {
     Burst,
 }
 
-impl FromStr for Pattern {
+impl FromStr for TrafficPattern {
     type Err = RuleError;
     fn from_str(text: &str) -> Result<Self, RuleError> {
         let all = [Self::Even, Self::Zipf, Self::One, Self::Burst];
@@ -79,7 +79,7 @@ impl FromStr for Pattern {
     }
 }
 
-impl fmt::Display for Pattern {
+impl fmt::Display for TrafficPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Even => "even",
@@ -92,7 +92,7 @@ impl fmt::Display for Pattern {
 
 /// The cluster, network and traffic to simulate.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Plan {
+pub struct SimulationPlan {
     /// The number of nodes, from 1 to 1,000.
     pub nodes: u16,
     /// The limit of each client.
@@ -100,7 +100,7 @@ pub struct Plan {
     /// The total number of requests per second.
     pub rate: u32,
     /// The distribution of requests over clients and time.
-    pub pattern: Pattern,
+    pub pattern: TrafficPattern,
     /// The number of clients; `None` for a default that suits the pattern and fits in memory.
     pub clients: Option<u32>,
     /// The one-way delay. Exponential jitter with a tenth of it as the mean is added.
@@ -168,7 +168,7 @@ pub enum PlanError {
     Violation(#[from] Violation),
 }
 
-impl Plan {
+impl SimulationPlan {
     /// Runs the plan.
     ///
     /// # Errors
@@ -192,8 +192,8 @@ impl Plan {
     }
 
     fn check(&self, upstream_delay: Option<Duration>) -> anyhow::Result<()> {
-        exact::check_limit(self.limit, upstream_delay)?;
-        exact::check_mode(self.limit, self.mode)
+        exact::check_limit_supported(self.limit, upstream_delay)?;
+        exact::check_mode_supports_limit(self.limit, self.mode)
             .map_err(|reason| anyhow::anyhow!("{reason}; use --mode gossip"))
     }
 
@@ -203,24 +203,24 @@ impl Plan {
             let nodes = self.nodes;
             return Err(PlanError::Members { nodes, most });
         }
-        let clients = self.clients()?;
+        let clients = self.client_count()?;
         let duration = self.duration()?;
         let mut run = PlanRun {
             plan: self,
             world: World::new(self.world_config(clients), self.seed),
             traffic: RequestGenerator::new(self, clients),
             offered_by_row: HashMap::new(),
-            initial_limiter: ExactLimiter::new(self.limit, upstream_delay),
+            exact_limiter_template: ExactLimiter::new(self.limit, upstream_delay),
             exact_limiters: HashMap::new(),
             duration,
             upstream_delay,
         };
-        run.world.waits.admitted_by_client = run.initial_limiter.is_some().then(BTreeMap::new);
+        run.world.waits.admitted_by_client = run.exact_limiter_template.is_some().then(BTreeMap::new);
         run.world.set_confirmation_patience(WaitLimits::CAP);
         run.world.waits.measures_convergence = self.mode == SyncMode::Gossip;
         run.world.run_until(self.warm_up())?;
         let (bytes, datagrams) = (run.world.bytes_sent(), run.world.datagrams_sent());
-        run.offer_all()?;
+        run.offer_all_requests()?;
         let bytes = run.world.bytes_sent() - bytes;
         let sent = (bytes, run.world.datagrams_sent() - datagrams);
         let end = run.world.now() + DRAIN_TIME;
@@ -231,11 +231,11 @@ impl Plan {
         Ok(PlanOutcome {
             report: run.report(clients, sent),
             burst: self.limit.cost_max().filter(|_| !self.limit.is_window()),
-            upstream_peak: self.is_concurrency().then_some(peak),
+            upstream_peak: self.has_concurrency_limit().then_some(peak),
         })
     }
 
-    fn is_concurrency(&self) -> bool {
+    fn has_concurrency_limit(&self) -> bool {
         self.limit.kind() == LimitKind::Concurrency
     }
 
@@ -260,15 +260,15 @@ impl Plan {
         Ok(duration)
     }
 
-    fn clients(&self) -> Result<u32, PlanError> {
-        if self.pattern == Pattern::One {
+    fn client_count(&self) -> Result<u32, PlanError> {
+        if self.pattern == TrafficPattern::One {
             return match self.clients {
                 None | Some(1) => Ok(1),
                 Some(_) => Err(PlanError::OneClient),
             };
         }
         let squared = u64::from(self.nodes).pow(2).max(1);
-        let most = (PEER_COUNTS_MAX / squared / self.retained_windows()).max(1);
+        let most = (STORED_PEER_ROWS_MAX / squared / self.retained_windows()).max(1);
         let default = u32::try_from(most.min(100)).unwrap_or(100);
         let clients = self.clients.unwrap_or(default);
         if u64::from(clients) > most {
@@ -289,10 +289,10 @@ impl Plan {
         // A bucket or concurrency limit takes the room of four rows.
         let rows = if self.limit.is_window() { 1 } else { 4 };
         let keys = u64::from(clients) * self.retained_windows() * 2 * rows;
-        let window = self.limit.period.window_at(EPOCH);
+        let window = self.limit.period.window_at(DEFAULT_WALL_CLOCK_ORIGIN);
         WorldConfig {
             max_keys: u32::try_from(keys).unwrap_or(u32::MAX).max(256),
-            link: Link {
+            link: LinkConfig {
                 delay: self.delay,
                 jitter: self.delay / 10,
                 loss: self.loss,
@@ -305,29 +305,29 @@ impl Plan {
         }
     }
 
-    fn bounded_config(&self) -> Option<BoundedWorld> {
+    fn bounded_config(&self) -> Option<BoundedWorldConfig> {
         let roster = RosterConfig {
             skew: CLOCK_SKEW_MAX,
             min_roster: usize::from(self.nodes / 2 + 1),
-            ..BoundedWorld::default().roster
+            ..BoundedWorldConfig::default().roster
         };
-        let bounded = BoundedWorld {
+        let bounded = BoundedWorldConfig {
             roster,
             news_delay: self.delay * 2,
-            ..BoundedWorld::default()
+            ..BoundedWorldConfig::default()
         };
         (self.mode == SyncMode::Bounded).then_some(bounded)
     }
 }
 
 struct PlanRun<'a> {
-    plan: &'a Plan,
+    plan: &'a SimulationPlan,
     world: World,
     traffic: RequestGenerator,
     /// The requests offered for each row, if the limit has windows.
     offered_by_row: HashMap<RowKey, u64>,
     /// The initial exact limiter of a client, if the limit has no windows.
-    initial_limiter: Option<ExactLimiter>,
+    exact_limiter_template: Option<ExactLimiter>,
     /// Each client's exact limiter, and the number of requests that it has admitted.
     exact_limiters: HashMap<KeyHash, (ExactLimiter, u64)>,
     duration: Duration,
@@ -335,11 +335,11 @@ struct PlanRun<'a> {
 }
 
 impl PlanRun<'_> {
-    fn offer_all(&mut self) -> Result<(), PlanError> {
+    fn offer_all_requests(&mut self) -> Result<(), PlanError> {
         let start = self.plan.warm_up();
         let mut checked = start;
         loop {
-            let (at, key, node) = self.traffic.next();
+            let (at, key, node) = self.traffic.next_request();
             let until = (start + at).min(start + self.duration);
             while checked + DATAGRAM_CHECK_INTERVAL < until {
                 checked += DATAGRAM_CHECK_INTERVAL;
@@ -353,12 +353,12 @@ impl PlanRun<'_> {
             if at >= self.duration {
                 return Ok(());
             }
-            self.offer(node, key)?;
+            self.offer_request(node, key)?;
         }
     }
 
-    fn offer(&mut self, node: usize, key: KeyHash) -> Result<(), PlanError> {
-        if let Some(exact) = &self.initial_limiter {
+    fn offer_request(&mut self, node: usize, key: KeyHash) -> Result<(), PlanError> {
+        if let Some(exact) = &self.exact_limiter_template {
             let entry = self.exact_limiters.entry(key);
             let (limiter, admitted) = entry.or_insert_with(|| (exact.clone(), 0));
             *admitted += u64::from(limiter.try_admit(self.world.now()));
@@ -374,16 +374,19 @@ impl PlanRun<'_> {
         let hits = Hits::ONE;
         let charge = Charge { rule: 0, key, hits };
         let wait = WaitLimits::for_tokens(TOKEN_WAIT, 2 * self.plan.delay);
-        self.world
-            .arrive_with_duration(node, Request::single(charge, wait), self.upstream_delay)?;
+        self.world.send_request_with_duration(
+            node,
+            Request::with_one_charge(charge, wait),
+            self.upstream_delay,
+        )?;
         Ok(())
     }
 
-    fn waits(&self) -> Option<Waits> {
+    fn wait_stats(&self) -> Option<WaitStats> {
         let report = self.world.waits();
         let admitted = self.world.oracle.total;
         let milliseconds = |wait: Duration| rounded(wait.as_secs_f64() * 1_000.0, 3);
-        (self.plan.mode != SyncMode::Local).then(|| Waits {
+        (self.plan.mode != SyncMode::Local).then(|| WaitStats {
             admitted_share: rounded(report.waits.len() as f64 / admitted.max(1) as f64, 4),
             p50_ms: report.percentile(50).map(milliseconds),
             p99_ms: report.percentile(99).map(milliseconds),
@@ -392,7 +395,7 @@ impl PlanRun<'_> {
     }
 
     /// Returns the requests that an exact limiter admits, and [`PlanReport::worst_ratio`].
-    fn accuracy(&self) -> (u64, f64) {
+    fn exact_admissions_and_worst_ratio(&self) -> (u64, f64) {
         if let Some(admitted) = &self.world.waits.admitted_by_client {
             let ratios = self.exact_limiters.iter().map(|(key, (_, exact))| {
                 admitted.get(key).copied().unwrap_or(0) as f64 / (*exact).max(1) as f64
@@ -409,7 +412,7 @@ impl PlanRun<'_> {
     }
 
     fn report(&self, clients: u32, sent: (u64, u64)) -> PlanReport {
-        let (ideal, worst_ratio) = self.accuracy();
+        let (ideal, worst_ratio) = self.exact_admissions_and_worst_ratio();
         let oracle = &self.world.oracle;
         let node_seconds = f64::from(self.plan.nodes) * self.duration.as_secs_f64();
         PlanReport {
@@ -417,7 +420,7 @@ impl PlanRun<'_> {
             mode: self.plan.mode,
             pattern: self.plan.pattern,
             limit: self.plan.limit.limit.hits(),
-            period: if self.plan.is_concurrency() {
+            period: if self.plan.has_concurrency_limit() {
                 String::new()
             } else {
                 self.plan.limit.period.to_string()
@@ -427,11 +430,11 @@ impl PlanRun<'_> {
             admitted: oracle.total,
             ratio: rounded(oracle.total as f64 / ideal.max(1) as f64, 4),
             worst_ratio: rounded(worst_ratio, 4),
-            convergence_ms: percentiles(self.world.convergence_times()),
+            convergence_ms: convergence_percentiles(self.world.convergence_times()),
             bytes_per_node_per_second: rounded(sent.0 as f64 / node_seconds, 1),
             datagrams_per_node_per_second: rounded(sent.1 as f64 / node_seconds, 1),
             datagrams_per_request: rounded(sent.1 as f64 / oracle.offered.max(1) as f64, 4),
-            waits: self.waits(),
+            waits: self.wait_stats(),
             seed: self.plan.seed,
         }
     }
@@ -440,18 +443,18 @@ impl PlanRun<'_> {
 /// Generates the requests of a plan in order of arrival.
 struct RequestGenerator {
     rng: SmallRng,
-    rate: f64,
-    nodes: usize,
-    pattern: Pattern,
+    requests_per_second: f64,
+    node_count: usize,
+    pattern: TrafficPattern,
     /// The share of requests that come from this client or one before it.
     client_cdf: Vec<f64>,
     elapsed_seconds: f64,
 }
 
 impl RequestGenerator {
-    fn new(plan: &Plan, clients: u32) -> Self {
+    fn new(plan: &SimulationPlan, clients: u32) -> Self {
         let weight = |client: u32| match plan.pattern {
-            Pattern::Zipf => 1.0 / f64::from(client + 1),
+            TrafficPattern::Zipf => 1.0 / f64::from(client + 1),
             _ => 1.0,
         };
         let total: f64 = (0..clients).map(weight).sum();
@@ -463,8 +466,8 @@ impl RequestGenerator {
         Self {
             // A separate random stream from that of the network's delays.
             rng: SmallRng::seed_from_u64(plan.seed ^ 0x7472_6166_6669_6300),
-            rate: f64::from(plan.rate),
-            nodes: usize::from(plan.nodes),
+            requests_per_second: f64::from(plan.rate),
+            node_count: usize::from(plan.nodes),
             pattern: plan.pattern,
             client_cdf: client_cdf.collect(),
             elapsed_seconds: 0.0,
@@ -472,17 +475,17 @@ impl RequestGenerator {
     }
 
     /// Returns the time, client and node of the next request.
-    fn next(&mut self) -> (Duration, KeyHash, usize) {
-        self.elapsed_seconds += -(1.0 - self.rng.random::<f64>()).ln() / self.rate;
+    fn next_request(&mut self) -> (Duration, KeyHash, usize) {
+        self.elapsed_seconds += -(1.0 - self.rng.random::<f64>()).ln() / self.requests_per_second;
         let at = match self.pattern {
-            Pattern::Burst => self.elapsed_seconds.floor() + self.elapsed_seconds.fract() / 100.0,
+            TrafficPattern::Burst => self.elapsed_seconds.floor() + self.elapsed_seconds.fract() / 100.0,
             _ => self.elapsed_seconds,
         };
         let share = self.rng.random::<f64>();
         let client = self.client_cdf.partition_point(|sum| *sum < share);
         let client = client.min(self.client_cdf.len().saturating_sub(1)) as u128;
         let key = KeyHash(client.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1);
-        let node = self.rng.random_range(0..self.nodes);
+        let node = self.rng.random_range(0..self.node_count);
         (Duration::from_secs_f64(at), key, node)
     }
 }

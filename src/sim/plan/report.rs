@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use weir_core::SyncMode;
 
-use crate::plan::Pattern;
+use crate::plan::TrafficPattern;
 
 /// The results of simulating a plan.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -15,7 +15,7 @@ pub struct PlanReport {
     /// The sync mode.
     pub mode: SyncMode,
     /// The distribution of requests over clients and time.
-    pub pattern: Pattern,
+    pub pattern: TrafficPattern,
     /// The limit in hits: per window, the rate of a bucket, or the requests in flight.
     pub limit: u64,
     /// The limit's period, as in `1000/minute`; empty for a concurrency limit.
@@ -33,7 +33,7 @@ pub struct PlanReport {
     pub worst_ratio: f64,
     /// The time from an admission within the last tenth of its limit until every node knew of it; `None` if no client got that
     /// close, or nodes count independently.
-    pub convergence_ms: Option<Convergence>,
+    pub convergence_ms: Option<ConvergencePercentiles>,
     /// The encrypted UDP payload that a node sent for its counters during the traffic, excluding membership gossip.
     pub bytes_per_node_per_second: f64,
     /// The datagrams that a node sent for its counters during the traffic.
@@ -41,7 +41,7 @@ pub struct PlanReport {
     /// The datagrams that all nodes sent for their counters, divided by the requests offered.
     pub datagrams_per_request: f64,
     /// The waits for a lease or for tokens; `None` in local mode.
-    pub waits: Option<Waits>,
+    pub waits: Option<WaitStats>,
     /// The random seed of the run.
     pub seed: u64,
 }
@@ -63,7 +63,7 @@ pub struct PlanOutcome {
 
 /// Statistics of the requests that waited for a lease in gossip mode, or for tokens in bounded mode.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Waits {
+pub struct WaitStats {
     /// The fraction of admitted requests that waited.
     pub admitted_share: f64,
     /// The median wait of admitted requests that waited, in milliseconds; `None` if none did.
@@ -76,7 +76,7 @@ pub struct Waits {
 
 /// Percentiles of the time until all nodes knew of an admission, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Convergence {
+pub struct ConvergencePercentiles {
     /// Median.
     pub p50: f64,
     /// 99th percentile.
@@ -85,7 +85,7 @@ pub struct Convergence {
     pub samples: usize,
 }
 
-pub(super) fn percentiles(mut times: Vec<Duration>) -> Option<Convergence> {
+pub(super) fn convergence_percentiles(mut times: Vec<Duration>) -> Option<ConvergencePercentiles> {
     times.sort_unstable();
     // Uses the nearest-rank method.
     let at = |percent: usize| {
@@ -93,7 +93,7 @@ pub(super) fn percentiles(mut times: Vec<Duration>) -> Option<Convergence> {
         let time = times.get(rank - 1)?;
         Some(rounded(time.as_secs_f64() * 1_000.0, 3))
     };
-    Some(Convergence {
+    Some(ConvergencePercentiles {
         p50: at(50)?,
         p99: at(99)?,
         samples: times.len(),

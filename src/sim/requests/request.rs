@@ -55,7 +55,7 @@ impl std::ops::AddAssign for WaitReport {
 
 impl Request {
     /// Creates a request with one charge, whose client never disconnects.
-    pub(crate) fn single(charge: Charge, wait: Duration) -> Self {
+    pub(crate) fn with_one_charge(charge: Charge, wait: Duration) -> Self {
         Self {
             charges: [charge].as_slice().into(),
             wait,
@@ -77,11 +77,11 @@ impl WaitReport {
 
 /// The upstream exchange of a request, if it is admitted.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Exchange {
+pub(crate) struct UpstreamExchange {
     /// Identifies the request in [`Waits::decisions`].
-    pub(crate) id: Option<usize>,
+    pub(crate) request_id: Option<usize>,
     /// The time for which the request keeps its concurrency slots and holds.
     pub(crate) duration: Duration,
     /// The cost that its response implies, for the rules that count responses.
-    pub(crate) cost: u64,
+    pub(crate) response_cost: u64,
 }

@@ -10,7 +10,7 @@ use weir_core::lease::Permit;
 #[derive(Default)]
 pub(crate) struct ActiveExchanges {
     pub(crate) by_id: BTreeMap<u64, ActiveExchange>,
-    pub(crate) in_flight: BTreeMap<KeyHash, usize>,
+    pub(crate) in_flight_by_client: BTreeMap<KeyHash, usize>,
     pub(crate) last_id: u64,
     /// The most exchanges of one client that were in flight at once.
     pub(crate) in_flight_peak: usize,
@@ -21,7 +21,7 @@ pub(crate) struct ActiveExchange {
     pub(crate) client: KeyHash,
     pub(crate) permit: Permit,
     pub(crate) reservation: Option<Reservation>,
-    pub(crate) cost: u64,
+    pub(crate) response_cost: u64,
 }
 
 impl ActiveExchanges {
@@ -31,9 +31,11 @@ impl ActiveExchanges {
     }
 
     /// Ends the exchanges of a node that has stopped.
-    pub(crate) fn abandon(&mut self, node: usize) {
+    pub(crate) fn end_all_on_node(&mut self, node: usize) {
         for (_, held) in self.by_id.extract_if(.., |_, held| held.node == node) {
-            self.in_flight.entry(held.client).and_modify(|count| *count -= 1);
+            self.in_flight_by_client
+                .entry(held.client)
+                .and_modify(|count| *count -= 1);
         }
     }
 }

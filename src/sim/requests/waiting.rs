@@ -8,7 +8,7 @@ use std::time::Duration;
 use weir_core::KeyHash;
 use weir_core::decide::{Admission, Decision};
 
-use crate::requests::request::{Exchange, Request, WaitReport};
+use crate::requests::request::{Request, UpstreamExchange, WaitReport};
 use crate::requests::slots::ActiveExchanges;
 
 /// A request that waits for a decision.
@@ -16,7 +16,7 @@ pub(crate) struct Waiter {
     pub(crate) node: usize,
     pub(crate) request: Request,
     pub(crate) arrived_at: Duration,
-    pub(crate) exchange: Exchange,
+    pub(crate) exchange: UpstreamExchange,
     pub(crate) admission: Admission,
     /// The deadline for which an event is scheduled.
     pub(crate) scheduled_deadline: Option<Duration>,
@@ -27,7 +27,7 @@ pub(crate) struct Waiter {
 pub(crate) struct RequestTracker {
     pub(crate) waiters: BTreeMap<u64, Waiter>,
     pub(crate) woken_ids: Arc<Mutex<VecDeque<u64>>>,
-    last_id: u64,
+    last_waiter_id: u64,
     pub(crate) report: WaitReport,
     /// Whether to track admissions near the limit until every node knows of them.
     pub(crate) measures_convergence: bool,
@@ -59,9 +59,9 @@ pub(crate) fn lock(woken: &Mutex<VecDeque<u64>>) -> MutexGuard<'_, VecDeque<u64>
 impl RequestTracker {
     /// Adds a request that waits, and returns its id.
     pub(crate) fn insert(&mut self, waiter: Waiter) -> u64 {
-        self.last_id += 1;
-        self.waiters.insert(self.last_id, waiter);
-        self.last_id
+        self.last_waiter_id += 1;
+        self.waiters.insert(self.last_waiter_id, waiter);
+        self.last_waiter_id
     }
 
     /// Returns whether requests wait at `node`, or have its slots or holds.
@@ -71,10 +71,10 @@ impl RequestTracker {
     }
 
     /// Drops the waiting requests and the exchanges of `node`.
-    pub(crate) fn abandon(&mut self, node: usize) {
+    pub(crate) fn abandon_node_requests(&mut self, node: usize) {
         let before = self.waiters.len();
         self.waiters.retain(|_, waiter| waiter.node != node);
-        self.exchanges.abandon(node);
+        self.exchanges.end_all_on_node(node);
         self.report.gone += (before - self.waiters.len()) as u64;
     }
 }

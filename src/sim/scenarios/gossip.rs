@@ -6,19 +6,19 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::ReplicationConfig;
-use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode, WindowLimit};
+use weir_core::{GossipSendThresholds, Hits, KeyHash, Rule, SyncMode, WindowLimit};
 
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
-use crate::cluster::flood::Flood;
-use crate::cluster::network::Link;
+use crate::cluster::flood::FloodKind;
+use crate::cluster::network::LinkConfig;
 use crate::requests::request::Request;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// The cluster, faults and requests of one gossip mode run.
 #[derive(Clone, Debug)]
-pub struct Schedule {
+pub struct GossipSchedule {
     /// The cluster's settings.
     pub world: WorldConfig,
     /// The faults, with their times.
@@ -52,7 +52,7 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time by which a cluster has formed.
 const FORMATION_TIME: Duration = Duration::from_secs(2);
 
-impl Schedule {
+impl GossipSchedule {
     /// Generates the schedule for `seed`.
     #[must_use]
     pub fn random(seed: u64) -> Self {
@@ -72,7 +72,7 @@ impl Schedule {
             mends: true,
         };
         match rng.random_range(0..20) {
-            0..=3 => schedule.add_overflow(&mut rng),
+            0..=3 => schedule.add_table_overflow(&mut rng),
             4 => schedule.add_flood(&mut rng),
             5 => schedule.add_restarts(&mut rng),
             _ => {}
@@ -87,9 +87,9 @@ impl Schedule {
         let mut rng = SmallRng::seed_from_u64(seed);
         let limit = "1000/hour".parse().expect("a valid limit");
         let quiet = WorldConfig::quiet(10, vec![simulated_rule(vec![limit])], SyncMode::Gossip);
-        let significance = SendThresholds {
+        let significance = GossipSendThresholds {
             epsilon_permille: 0,
-            ..SendThresholds::default()
+            ..GossipSendThresholds::default()
         };
         let (clients, count) = (rng.random_range(1..=100), rng.random_range(100..=1_000));
         let mut requests = random_requests(&mut rng, Duration::from_secs(3), clients, count);
@@ -103,7 +103,7 @@ impl Schedule {
                     significance,
                     ..ReplicationConfig::default()
                 },
-                link: Link {
+                link: LinkConfig {
                     delay: Duration::from_millis(50),
                     jitter: Duration::from_millis(5),
                     loss: 0.2,
@@ -121,7 +121,7 @@ impl Schedule {
     }
 
     /// Uses more clients than a table has rows.
-    fn add_overflow(&mut self, rng: &mut SmallRng) {
+    fn add_table_overflow(&mut self, rng: &mut SmallRng) {
         self.overflows = true;
         self.world.max_keys = rng.random_range(64..=256);
         let rows = u64::from(self.world.max_keys);
@@ -153,14 +153,14 @@ impl Schedule {
     fn add_flood(&mut self, rng: &mut SmallRng) {
         self.world.max_keys = 512;
         let floods = [
-            Flood::Keys,
-            Flood::Future,
-            Flood::Versions,
-            Flood::Logs,
-            Flood::Subjects,
+            FloodKind::Keys,
+            FloodKind::Future,
+            FloodKind::Versions,
+            FloodKind::Logs,
+            FloodKind::Subjects,
         ];
         let flood = floods[rng.random_range(0..floods.len())];
-        self.overflows = flood != Flood::Future;
+        self.overflows = flood != FloodKind::Future;
         let at = self.heals_at.mul_f64(rng.random_range(0.05..0.5));
         let frames = rng.random_range(60..=120);
         self.faults.push((at, Fault::Flood { flood, frames }));
@@ -178,7 +178,7 @@ fn random_world(rng: &mut SmallRng, nodes: usize) -> WorldConfig {
         vec![limit]
     };
     let rule = simulated_rule(windows);
-    let significance = SendThresholds {
+    let significance = GossipSendThresholds {
         alpha_permille: rng.random_range(50..=900),
         epsilon_permille: if rng.random_bool(0.5) { 0 } else { 10 },
     };
@@ -191,7 +191,7 @@ fn random_world(rng: &mut SmallRng, nodes: usize) -> WorldConfig {
             push_fanout: if rng.random_bool(0.2) { 2 } else { 32 },
             ..ReplicationConfig::default()
         },
-        link: Link {
+        link: LinkConfig {
             delay: Duration::from_micros(rng.random_range(50..=50_000)),
             jitter: Duration::from_micros(rng.random_range(0..=20_000)),
             loss: if lossy { rng.random_range(0.0..0.3) } else { 0.0 },
@@ -252,14 +252,17 @@ fn random_requests(
 ///
 /// # Errors
 /// The first invariant that did not hold, with the last lines of the trace if the world keeps one.
-pub fn run_schedule(schedule: &Schedule, seed: u64) -> Result<ScheduleReport, (Violation, Vec<String>)> {
+pub fn run_schedule(
+    schedule: &GossipSchedule,
+    seed: u64,
+) -> Result<ScheduleReport, (Violation, Vec<String>)> {
     let mut world = World::new(schedule.world.clone(), seed);
     world.set_confirmation_patience(WaitLimits::CAP);
-    let outcome = drive(&mut world, schedule);
+    let outcome = play_schedule(&mut world, schedule);
     outcome.map_err(|violation| (violation, world.trace().map(str::to_owned).collect()))
 }
 
-fn drive(world: &mut World, schedule: &Schedule) -> Result<ScheduleReport, Violation> {
+fn play_schedule(world: &mut World, schedule: &GossipSchedule) -> Result<ScheduleReport, Violation> {
     let mut faults = schedule.faults.iter().peekable();
     for (at, client, choice) in &schedule.requests {
         while let Some((fault_at, fault)) = faults.next_if(|(fault_at, _)| fault_at <= at) {
@@ -273,7 +276,7 @@ fn drive(world: &mut World, schedule: &Schedule) -> Result<ScheduleReport, Viola
                 KeyHash(u128::from(*client).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1);
             let hits = Hits::ONE;
             let charge = Charge { rule: 0, key, hits };
-            world.arrive(*node, Request::single(charge, Duration::ZERO))?;
+            world.arrive(*node, Request::with_one_charge(charge, Duration::ZERO))?;
         }
     }
     for (at, fault) in faults {
@@ -292,7 +295,7 @@ fn drive(world: &mut World, schedule: &Schedule) -> Result<ScheduleReport, Viola
     world.check_flood()?;
     let faults = world.faults();
     if schedule.mends && faults.evicted + faults.refused == 0 {
-        world.check_repairs_end()?;
+        world.check_repairs_terminate()?;
     }
     Ok(ScheduleReport {
         offered: world.oracle.offered,
@@ -302,7 +305,7 @@ fn drive(world: &mut World, schedule: &Schedule) -> Result<ScheduleReport, Viola
     })
 }
 
-fn await_convergence(world: &mut World, schedule: &Schedule) -> Result<Duration, Violation> {
+fn await_convergence(world: &mut World, schedule: &GossipSchedule) -> Result<Duration, Violation> {
     let step = Duration::from_millis(10);
     loop {
         world.run_until(world.now() + step)?;

@@ -19,7 +19,7 @@ use weir_core::{Hits, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, Window};
 
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
-use crate::cluster::network::Link;
+use crate::cluster::network::LinkConfig;
 use crate::cluster::node::Node;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
@@ -41,9 +41,9 @@ pub struct ResetReport {
 #[derive(Debug, Default)]
 struct ClientHistory {
     /// The admitted hits, by the number of resets that the node knew of, and by admitting replica.
-    admitted: BTreeMap<u64, BTreeMap<ReplicaId, u64>>,
+    hits_by_reset_and_replica: BTreeMap<u64, BTreeMap<ReplicaId, u64>>,
     /// The number of resets, by the replica that made them.
-    resets: BTreeMap<ReplicaId, u64>,
+    reset_count_by_replica: BTreeMap<ReplicaId, u64>,
 }
 
 const LIMIT: u64 = 12;
@@ -71,7 +71,7 @@ pub fn run_resets(seed: u64) -> Result<ResetReport, Violation> {
     // Every hit is replicated, so the nodes must agree on the exact total.
     config.significance.epsilon_permille = 0;
     config.replication.significance = config.significance;
-    config.link = Link {
+    config.link = LinkConfig {
         delay: Duration::from_millis(rng.random_range(1..=30)),
         jitter: Duration::from_millis(rng.random_range(0..=20)),
         loss: rng.random_range(0.0..0.4),
@@ -88,7 +88,7 @@ pub fn run_resets(seed: u64) -> Result<ResetReport, Violation> {
     run.run_steps()?;
     run.world.heal();
     run.world.run_until(HEALS_AT + CONVERGENCE_TIME / 2)?;
-    run.restart_if_empty();
+    run.restart_if_none_alive();
     run.world.run_until(HEALS_AT + CONVERGENCE_TIME)?;
     run.check_converged()?;
     run.replay_old_counts()?;
@@ -104,20 +104,20 @@ impl ResetRun {
         while self.world.now() < HEALS_AT {
             let next = self.world.now() + Duration::from_millis(self.rng.random_range(1..=40));
             self.world.run_until(next)?;
-            if self.restart_if_empty() {
+            if self.restart_if_none_alive() {
                 continue;
             }
             match self.rng.random_range(0..100) {
-                0..=5 => self.reset()?,
+                0..=5 => self.reset_random_client()?,
                 6..=9 => self.inject_fault(),
-                _ => self.request()?,
+                _ => self.send_random_request()?,
             }
         }
         Ok(())
     }
 
     /// Restarts a node if none is alive, as when the last ones were leaving while the others crashed.
-    fn restart_if_empty(&mut self) -> bool {
+    fn restart_if_none_alive(&mut self) -> bool {
         let is_empty = self.world.alive().is_empty();
         if is_empty {
             self.world.inject(&Fault::Restart { node: 0 });
@@ -146,38 +146,38 @@ impl ResetRun {
         self.world.inject(&fault);
     }
 
-    fn pick_target(&mut self) -> (usize, KeyHash) {
+    fn pick_node_and_client(&mut self) -> (usize, KeyHash) {
         let alive = self.world.alive();
         let node = alive[self.rng.random_range(0..alive.len())];
         let client = self.rng.random_range(0..self.clients.len());
         (node, *self.clients.keys().nth(client).expect("one of them"))
     }
 
-    fn request(&mut self) -> Result<(), Violation> {
-        let (node, client) = self.pick_target();
-        let known = known_resets(self.world.node(node), self.rule_and_window(), client);
+    fn send_random_request(&mut self) -> Result<(), Violation> {
+        let (node, client) = self.pick_node_and_client();
+        let known = known_reset_count(self.world.node(node), self.rule_and_window(), client);
         let decision = self.world.request(node, 0, client, Hits::ONE)?;
         let history = self.clients.get_mut(&client).expect("a client");
         if decision.outcome == Outcome::Admitted {
             self.report.admitted += 1;
             let replica = self.world.node(node).replica.clone();
-            let by_replica = history.admitted.entry(known).or_default();
+            let by_replica = history.hits_by_reset_and_replica.entry(known).or_default();
             *by_replica.entry(replica).or_default() += 1;
         }
         self.check_client(node, client)
     }
 
-    fn reset(&mut self) -> Result<(), Violation> {
-        let (node, client) = self.pick_target();
-        let before = known_resets(self.world.node(node), self.rule_and_window(), client);
+    fn reset_random_client(&mut self) -> Result<(), Violation> {
+        let (node, client) = self.pick_node_and_client();
+        let before = known_reset_count(self.world.node(node), self.rule_and_window(), client);
         let history = self.clients.get_mut(&client).expect("a client");
-        let all: u64 = history.resets.values().sum();
+        let all: u64 = history.reset_count_by_replica.values().sum();
         self.report.resets += 1;
         self.report.concurrent += u64::from(before < all);
         let replica = self.world.node(node).replica.clone();
-        *history.resets.entry(replica).or_default() += 1;
+        *history.reset_count_by_replica.entry(replica).or_default() += 1;
         self.world.reset(node, 0, client)?;
-        if known_resets(self.world.node(node), self.rule_and_window(), client) != before + 1 {
+        if known_reset_count(self.world.node(node), self.rule_and_window(), client) != before + 1 {
             return Err(self.world.violation(format!("n{node} forgot a reset at once")));
         }
         self.check_client(node, client)
@@ -192,9 +192,9 @@ impl ResetRun {
     /// Checks that `node` counts no more hits for `client` than were admitted since the resets that it knows of.
     fn check_client(&self, node: usize, client: KeyHash) -> Result<(), Violation> {
         let at = self.world.node(node);
-        let known = known_resets(at, self.rule_and_window(), client);
+        let known = known_reset_count(at, self.rule_and_window(), client);
         let counted = counted_hits(at, self.rule_and_window(), client);
-        let since = self.clients[&client].admitted.get(&known);
+        let since = self.clients[&client].hits_by_reset_and_replica.get(&known);
         let since: u64 = since.into_iter().flat_map(BTreeMap::values).sum();
         if counted > since {
             let what =
@@ -210,17 +210,17 @@ impl ResetRun {
         let nodes = || alive.iter().map(|node| self.world.node(*node));
         let living = |replica: &ReplicaId| nodes().any(|node| node.replica == *replica);
         for (client, history) in &self.clients {
-            let resets = nodes().map(|node| known_resets(node, self.rule_and_window(), *client));
+            let resets = nodes().map(|node| known_reset_count(node, self.rule_and_window(), *client));
             let resets: Vec<u64> = resets.collect();
-            let surviving = history.resets.iter().filter(|(by, _)| living(by));
+            let surviving = history.reset_count_by_replica.iter().filter(|(by, _)| living(by));
             let least: u64 = surviving.map(|(_, n)| n).sum();
-            let all: u64 = history.resets.values().sum();
+            let all: u64 = history.reset_count_by_replica.values().sum();
             let is_wrong = |known: &u64| *known != resets[0] || !(least..=all).contains(known);
             if resets.iter().any(is_wrong) {
                 let what = format!("of {least} to {all} resets of {client} the nodes know {resets:?}");
                 return Err(self.world.violation(what));
             }
-            let since = history.admitted.get(&resets[0]);
+            let since = history.hits_by_reset_and_replica.get(&resets[0]);
             let since: Vec<_> = since.into_iter().flatten().collect();
             let least: u64 = since.iter().filter(|(by, _)| living(by)).map(|(_, n)| *n).sum();
             for node in &alive {
@@ -247,7 +247,8 @@ impl ResetRun {
         // If a reset was lost with its node, the client still has its counts.
         let first_node = self.world.node(self.world.alive()[0]);
         let clients = self.clients.iter();
-        let was_reset = clients.filter(|(client, _)| known_resets(first_node, (rule, window), **client) > 0);
+        let was_reset =
+            clients.filter(|(client, _)| known_reset_count(first_node, (rule, window), **client) > 0);
         let rows = (1..).zip(was_reset).map(|(version, (client, _))| DeltaRow {
             version,
             subject: None,
@@ -274,14 +275,14 @@ impl ResetRun {
                 sent_at: self.world.true_wall_time(),
                 body: Body::Deltas(vec![delta]),
             });
-            self.world.replay(&frame);
+            self.world.deliver_to_all_nodes(&frame);
         }
         self.world.run_until(self.world.now() + Duration::from_secs(2))
     }
 }
 
 /// Returns the number of resets of `client` that `node` knows of.
-fn known_resets(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
+fn known_reset_count(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
     node.limiter.counters().resets(rule, window, client)
 }
 

@@ -11,8 +11,8 @@ use weir_core::decide::{Charge, Outcome, WaitLimits};
 use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 use crate::cluster::fault::Fault;
-use crate::cluster::network::Link;
-use crate::cluster::node::EPOCH;
+use crate::cluster::network::LinkConfig;
+use crate::cluster::node::DEFAULT_WALL_CLOCK_ORIGIN;
 use crate::requests::request::Request;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
@@ -29,7 +29,7 @@ const CHARGE: Charge = Charge {
 };
 
 /// Each phase's name, end in seconds, and requests per second. The burst spans the end of a window.
-const PHASES: [(&str, usize, f64); 6] = [
+const TRAFFIC_PHASES: [(&str, usize, f64); 6] = [
     ("quiet", 9, 5.0),
     ("burst", 11, 150.0),
     ("quiet", 20, 5.0),
@@ -37,7 +37,7 @@ const PHASES: [(&str, usize, f64); 6] = [
     ("partition", 60, 60.0),
     ("healed", 80, 60.0),
 ];
-const TOTAL_SECONDS: usize = PHASES[PHASES.len() - 1].1;
+const TOTAL_SECONDS: usize = TRAFFIC_PHASES[TRAFFIC_PHASES.len() - 1].1;
 
 /// The algorithms to compare. Each allows 20 requests per second in the long run.
 const ALGORITHMS: [(&str, Algorithm, &[&str]); 5] = [
@@ -66,18 +66,18 @@ struct Measurement {
     peaks: Vec<usize>,
 }
 
-fn cluster(algorithm: Algorithm, limits: &[&str]) -> World {
+fn start_cluster(algorithm: Algorithm, limits: &[&str]) -> World {
     let mut rule = Rule::new("r", limits.iter().map(|text| text.parse().unwrap()));
     rule.options.algorithm = algorithm;
     let config = WorldConfig {
-        link: Link {
+        link: LinkConfig {
             delay: MS,
             jitter: MS / 10,
-            ..Link::default()
+            ..LinkConfig::default()
         },
         judge: false,
         detection: (3 * SECOND, 3_500 * MS),
-        starts_at: UnixMillis(EPOCH.0 - WARM_UP.as_secs() * 1_000),
+        starts_at: UnixMillis(DEFAULT_WALL_CLOCK_ORIGIN.0 - WARM_UP.as_secs() * 1_000),
         ..WorldConfig::quiet(NODES, vec![rule], SyncMode::Gossip)
     };
     let mut world = World::new(config, 0);
@@ -87,7 +87,7 @@ fn cluster(algorithm: Algorithm, limits: &[&str]) -> World {
     world
 }
 
-fn per_second(times: impl IntoIterator<Item = Duration>) -> Vec<u32> {
+fn count_per_second(times: impl IntoIterator<Item = Duration>) -> Vec<u32> {
     let mut counts = vec![0; TOTAL_SECONDS];
     for at in times {
         if let Some(count) = counts.get_mut(usize::try_from((at - WARM_UP).as_secs()).unwrap()) {
@@ -97,14 +97,14 @@ fn per_second(times: impl IntoIterator<Item = Duration>) -> Vec<u32> {
     counts
 }
 
-fn measure(
+fn measure_algorithm(
     (name, algorithm, limits): (&'static str, Algorithm, &'static [&'static str]),
     isolated: usize,
 ) -> Measurement {
-    let mut world = cluster(algorithm, limits);
+    let mut world = start_cluster(algorithm, limits);
     let mut rng = SmallRng::seed_from_u64(0);
     let (mut arrivals, mut peaks) = (Vec::new(), Vec::new());
-    for (phase, end, rate) in PHASES {
+    for (phase, end, rate) in TRAFFIC_PHASES {
         let end = WARM_UP + Duration::from_secs(end as u64);
         if phase == "partition" {
             world.inject(&Fault::Partition {
@@ -120,9 +120,9 @@ fn measure(
                 break;
             }
             arrivals.push(world.now());
-            let request = Request::single(CHARGE, Duration::ZERO);
+            let request = Request::with_one_charge(CHARGE, Duration::ZERO);
             world
-                .arrive_with_duration(rng.random_range(0..NODES), request, UPSTREAM_DELAY)
+                .send_request_with_duration(rng.random_range(0..NODES), request, UPSTREAM_DELAY)
                 .unwrap();
         }
         peaks.push(std::mem::take(&mut world.waits.exchanges.in_flight_peak));
@@ -133,8 +133,8 @@ fn measure(
         name,
         limits,
         isolated,
-        offered: per_second(arrivals),
-        admitted: per_second(admitted.map(|(at, ..)| *at)),
+        offered: count_per_second(arrivals),
+        admitted: count_per_second(admitted.map(|(at, ..)| *at)),
         peaks,
     }
 }
@@ -142,12 +142,13 @@ fn measure(
 #[test]
 fn every_algorithm_keeps_serving_in_a_partition_and_returns_to_its_rate() {
     // Node 0 is the arbiter.
-    let runs = [NODES - 1, 0].map(|isolated| ALGORITHMS.map(|algorithm| measure(algorithm, isolated)));
+    let runs =
+        [NODES - 1, 0].map(|isolated| ALGORITHMS.map(|algorithm| measure_algorithm(algorithm, isolated)));
     if let Some(path) = std::env::var_os("WEIR_ALGORITHM_DATA") {
         let data = json!({
             "nodes": NODES,
             "upstream_delay_ms": UPSTREAM_DELAY.as_millis(),
-            "phases": PHASES,
+            "phases": TRAFFIC_PHASES,
             "runs": runs[0],
             "runs_without_arbiter": runs[1],
         });

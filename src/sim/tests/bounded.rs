@@ -4,11 +4,11 @@
 
 use weir_core::WindowLimit;
 
-use super::{env, seed_count};
+use super::{env_number_or, seed_count};
 use crate::cluster::fault::FaultReport;
 use crate::requests::request::WaitReport;
-use crate::scenarios::bounded::{BoundedReport, BoundedSchedule, Spread, run_bounded};
-use crate::world::config::Sabotage;
+use crate::scenarios::bounded::{BoundedReport, BoundedSchedule, RequestDistribution, run_bounded};
+use crate::world::config::InjectedBug;
 
 /// Runs the schedule for `seed`. If it violates an invariant, the error has the end of its trace.
 fn run_seed(seed: u64) -> Result<BoundedReport, String> {
@@ -16,7 +16,9 @@ fn run_seed(seed: u64) -> Result<BoundedReport, String> {
     run_bounded(&schedule, seed).map_err(|(violation, _)| {
         schedule.world.trace = true;
         let trace = run_bounded(&schedule, seed).map_or_else(|(_, trace)| trace, |_| Vec::new());
-        let tail = trace.len().saturating_sub(env("WEIR_TRACE", 60) as usize);
+        let tail = trace
+            .len()
+            .saturating_sub(env_number_or("WEIR_TRACE", 60) as usize);
         format!("seed {seed}: {violation}\n{}", trace[tail..].join("\n"))
     })
 }
@@ -35,7 +37,10 @@ fn run_seeds(first: u64, count: u64) -> Vec<Result<BoundedReport, String>> {
 
 #[test]
 fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_SCHEDULES", seed_count(2_000)));
+    let (first, count) = (
+        env_number_or("WEIR_SEED", 0),
+        env_number_or("WEIR_SCHEDULES", seed_count(2_000)),
+    );
     let mut faults = FaultReport::default();
     let mut waits = WaitReport::default();
     let (mut judged, mut filled, mut granted, mut unjudged) = (0, 0, 0, 0);
@@ -110,8 +115,8 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
 }
 
 /// Returns the first seed and violation in which `sabotage` causes or permits over-admission.
-fn find_violation(sabotage: Sabotage) -> Option<(u64, String)> {
-    (0..env("WEIR_SABOTAGED", 4_000)).find_map(|seed| {
+fn find_violation(sabotage: InjectedBug) -> Option<(u64, String)> {
+    (0..env_number_or("WEIR_SABOTAGED", 4_000)).find_map(|seed| {
         let mut schedule = BoundedSchedule::random(seed);
         // That less than the limit is admitted when rules are broken is not what is looked for.
         schedule.overflows = true;
@@ -129,10 +134,10 @@ fn find_violation(sabotage: Sabotage) -> Option<(u64, String)> {
 #[test]
 fn the_checks_detect_each_kind_of_sabotage() {
     for sabotage in [
-        Sabotage::Undeducted,
-        Sabotage::Undated,
-        Sabotage::Undeparted,
-        Sabotage::Incomplete,
+        InjectedBug::Undeducted,
+        InjectedBug::Undated,
+        InjectedBug::Undeparted,
+        InjectedBug::Incomplete,
     ] {
         let (seed, what) = find_violation(sabotage).unwrap_or_else(|| panic!("{sabotage:?} was not seen"));
         println!("{sabotage:?}: seed {seed}: {what}");
@@ -153,7 +158,11 @@ fn a_burst_that_needs_token_transfers_spends_the_limit() {
     ] {
         for seed in 0..10 {
             let window: WindowLimit = format!("{limit}/second").parse().expect("a valid limit");
-            for spread in [Spread::Burst, Spread::OneNode, Spread::Even] {
+            for spread in [
+                RequestDistribution::Burst,
+                RequestDistribution::OneNode,
+                RequestDistribution::Even,
+            ] {
                 let schedule = BoundedSchedule::quiet(nodes, window, spread, hits);
                 let report = run_bounded(&schedule, seed);
                 let (violation, what) = (format!("{nodes} nodes, {limit} by {hits}, seed {seed}"), spread);

@@ -10,7 +10,7 @@ use weir_core::gossip::LinkState;
 use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 use crate::cluster::fault::Fault;
-use crate::cluster::network::Link;
+use crate::cluster::network::LinkConfig;
 use crate::requests::request::{Request, WaitReport};
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
@@ -23,16 +23,16 @@ struct Cluster {
     round_trip: Duration,
 }
 
-fn rule(name: &str, limit: u32) -> Rule {
+fn build_rule(name: &str, limit: u32) -> Rule {
     Rule::new(name, [format!("{limit}/hour").parse().unwrap()])
 }
 
-fn config(nodes: usize, rules: Vec<Rule>, round_trip: Duration) -> WorldConfig {
+fn world_config(nodes: usize, rules: Vec<Rule>, round_trip: Duration) -> WorldConfig {
     WorldConfig {
-        link: Link {
+        link: LinkConfig {
             delay: round_trip / 2,
             jitter: round_trip / 100,
-            ..Link::default()
+            ..LinkConfig::default()
         },
         judge: false,
         detection: (3_000 * MS, 3_500 * MS),
@@ -40,7 +40,7 @@ fn config(nodes: usize, rules: Vec<Rule>, round_trip: Duration) -> WorldConfig {
     }
 }
 
-fn charge(rule: usize, client: u128, cost: u32) -> Charge {
+fn build_charge(rule: usize, client: u128, cost: u32) -> Charge {
     let key = KeyHash(client.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1);
     Charge {
         rule,
@@ -52,7 +52,7 @@ fn charge(rule: usize, client: u128, cost: u32) -> Charge {
 impl Cluster {
     fn new(nodes: usize, limit: u32, round_trip: Duration) -> Self {
         Self::with_config(
-            config(nodes, vec![rule("r", limit)], round_trip),
+            world_config(nodes, vec![build_rule("r", limit)], round_trip),
             WaitLimits::CAP,
             1,
         )
@@ -63,15 +63,15 @@ impl Cluster {
         let mut world = World::new(config, seed);
         world.set_confirmation_patience(wait);
         let mut cluster = Self { world, round_trip };
-        cluster.run(2_000 * MS);
+        cluster.run_for(2_000 * MS);
         cluster
     }
 
-    fn run(&mut self, time: Duration) {
+    fn run_for(&mut self, time: Duration) {
         self.world.run_until(self.world.now() + time).unwrap();
     }
 
-    fn send(&mut self, node: usize, charges: &[Charge]) {
+    fn send_request(&mut self, node: usize, charges: &[Charge]) {
         let request = Request {
             charges: charges.into(),
             wait: Duration::ZERO,
@@ -80,27 +80,27 @@ impl Cluster {
         self.world.arrive(node, request).unwrap();
     }
 
-    fn drain(&mut self) {
+    fn run_until_decided(&mut self) {
         let deadline = self.world.now() + WaitLimits::CAP;
         while self.world.waiting() > 0 {
             assert!(self.world.now() <= deadline, "a request waits beyond the cap");
-            self.run(self.round_trip / 4);
+            self.run_for(self.round_trip / 4);
         }
     }
 
     /// Sends `requests` of one client round robin to `nodes`, evenly spread over `within`. Returns how many were admitted.
-    fn burst(&mut self, nodes: &[usize], charge: Charge, requests: u32, within: Duration) -> u64 {
+    fn send_burst(&mut self, nodes: &[usize], charge: Charge, requests: u32, within: Duration) -> u64 {
         let before = self.world.oracle.total;
         for node in nodes.iter().cycle().take(requests as usize) {
-            self.send(*node, &[charge]);
-            self.run(within / requests);
+            self.send_request(*node, &[charge]);
+            self.run_for(within / requests);
         }
-        self.drain();
+        self.run_until_decided();
         self.world.oracle.total - before
     }
 
     /// Returns the hits that all rows have admitted.
-    fn hits(&self) -> u64 {
+    fn admitted_hits(&self) -> u64 {
         self.world
             .oracle
             .rows()
@@ -113,7 +113,7 @@ impl Cluster {
     }
 
     /// Returns a percentile of all waits, admitted or denied, in round trips.
-    fn wait_percentile(&self, percent: usize) -> f64 {
+    fn wait_percentile_round_trips(&self, percent: usize) -> f64 {
         let WaitReport { waits, in_vain, .. } = self.world.waits();
         let all = WaitReport {
             waits: [&waits[..], in_vain].concat(),
@@ -132,14 +132,15 @@ fn a_burst_admits_exactly_the_limit_within_two_and_a_half_round_trips() {
             let mut cluster = Cluster::new(nodes, limit, round_trip);
             let requests = (3 * limit).max(nodes as u32);
             for (client, within) in [(1, Duration::ZERO), (2, round_trip), (3, 20 * round_trip)] {
-                let admitted = cluster.burst(&cluster.all_nodes(), charge(0, client, 1), requests, within);
+                let admitted =
+                    cluster.send_burst(&cluster.all_nodes(), build_charge(0, client, 1), requests, within);
                 assert_eq!(admitted, u64::from(limit), "{nodes} nodes, within {within:?}");
-                cluster.run(500 * MS);
+                cluster.run_for(500 * MS);
             }
             assert!(
-                cluster.wait_percentile(99) <= 2.5,
+                cluster.wait_percentile_round_trips(99) <= 2.5,
                 "{nodes} nodes, limit {limit}: {}",
-                cluster.wait_percentile(99)
+                cluster.wait_percentile_round_trips(99)
             );
             assert_eq!(cluster.world.waits().timed_out, 0);
         }
@@ -149,18 +150,18 @@ fn a_burst_admits_exactly_the_limit_within_two_and_a_half_round_trips() {
 #[test]
 fn a_burst_on_two_hundred_nodes_admits_exactly_the_limit() {
     let mut cluster = Cluster::with_config(
-        config(200, vec![rule("a", 100), rule("b", 1_000)], 2 * MS),
+        world_config(200, vec![build_rule("a", 100), build_rule("b", 1_000)], 2 * MS),
         WaitLimits::CAP,
         1,
     );
     for (rule, limit) in [(0, 100), (1, 1_000)] {
-        let admitted = cluster.burst(&cluster.all_nodes(), charge(rule, 1, 1), 3 * limit, MS);
+        let admitted = cluster.send_burst(&cluster.all_nodes(), build_charge(rule, 1, 1), 3 * limit, MS);
         assert_eq!(admitted, u64::from(limit));
     }
     assert!(
-        cluster.wait_percentile(99) <= 2.5,
+        cluster.wait_percentile_round_trips(99) <= 2.5,
         "{}",
-        cluster.wait_percentile(99)
+        cluster.wait_percentile_round_trips(99)
     );
 }
 
@@ -168,11 +169,14 @@ fn a_burst_on_two_hundred_nodes_admits_exactly_the_limit() {
 fn a_burst_on_one_node_gets_the_whole_limit() {
     for node in [0, 7] {
         let mut cluster = Cluster::new(10, 1_000, 2 * MS);
-        assert_eq!(cluster.burst(&[node], charge(0, 1, 1), 3_000, MS), 1_000);
+        assert_eq!(
+            cluster.send_burst(&[node], build_charge(0, 1, 1), 3_000, MS),
+            1_000
+        );
         assert!(
-            cluster.wait_percentile(100) <= 2.5,
+            cluster.wait_percentile_round_trips(100) <= 2.5,
             "{}",
-            cluster.wait_percentile(100)
+            cluster.wait_percentile_round_trips(100)
         );
     }
 }
@@ -181,15 +185,15 @@ fn a_burst_on_one_node_gets_the_whole_limit() {
 fn expensive_requests_fill_the_limit_and_cheap_ones_get_the_rest() {
     for (limit, cost) in [(100, 50), (100, 30), (1_000, 999), (150, 50)] {
         let mut cluster = Cluster::new(5, limit, 10 * MS);
-        let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 1, cost), 5, Duration::ZERO);
+        let admitted = cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, cost), 5, Duration::ZERO);
         assert_eq!(admitted, u64::from(limit / cost));
         assert!(
-            cluster.wait_percentile(100) <= 2.5,
+            cluster.wait_percentile_round_trips(100) <= 2.5,
             "{}",
-            cluster.wait_percentile(100)
+            cluster.wait_percentile_round_trips(100)
         );
         assert_eq!(
-            cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 50, MS),
+            cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 50, MS),
             u64::from(limit % cost)
         );
     }
@@ -200,23 +204,23 @@ fn mixed_costs_neither_exceed_the_limit_nor_leave_room_for_a_denied_request() {
     let mut rng = SmallRng::seed_from_u64(1);
     let mut cluster = Cluster::new(5, 100, 40 * MS);
     for client in 1..=300 {
-        let before = cluster.hits();
+        let before = cluster.admitted_hits();
         let costs: Vec<u32> = (0..rng.random_range(3..20))
             .map(|_| [1, 11, 20, 35, 50][rng.random_range(0..5)])
             .collect();
         for cost in &costs {
-            cluster.send(rng.random_range(0..5), &[charge(0, client, *cost)]);
+            cluster.send_request(rng.random_range(0..5), &[build_charge(0, client, *cost)]);
         }
-        cluster.drain();
-        let admitted = u32::try_from(cluster.hits() - before).unwrap();
+        cluster.run_until_decided();
+        let admitted = u32::try_from(cluster.admitted_hits() - before).unwrap();
         assert!(
             admitted <= 100 && admitted + 50 > costs.iter().sum::<u32>().min(100),
             "{admitted} of {costs:?}"
         );
         if admitted < 100 {
-            let rest = charge(0, client, 100 - admitted);
+            let rest = build_charge(0, client, 100 - admitted);
             assert_eq!(
-                cluster.burst(&[rng.random_range(0..5)], rest, 1, MS),
+                cluster.send_burst(&[rng.random_range(0..5)], rest, 1, MS),
                 1,
                 "after {admitted} of {costs:?}"
             );
@@ -232,13 +236,13 @@ fn mixed_costs_neither_exceed_the_limit_nor_leave_room_for_a_denied_request() {
 fn requests_that_each_hold_a_lease_that_another_lacks_are_served_in_turn() {
     let mut rng = SmallRng::seed_from_u64(1);
     let rule = Rule::new("r", ["100/hour", "120/day"].map(|limit| limit.parse().unwrap()));
-    let mut config = config(5, vec![rule], 20 * MS);
+    let mut config = world_config(5, vec![rule], 20 * MS);
     config.link.jitter = 10 * MS;
     let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
     for client in 1..=300 {
         let nodes: Vec<usize> = (0..8).map(|_| rng.random_range(0..5)).collect();
         assert_eq!(
-            cluster.burst(&nodes, charge(0, client, 50), 8, MS),
+            cluster.send_burst(&nodes, build_charge(0, client, 50), 8, MS),
             2,
             "client {client}"
         );
@@ -249,11 +253,11 @@ fn requests_that_each_hold_a_lease_that_another_lacks_are_served_in_turn() {
 fn implicit_leases_that_begin_late_do_not_exceed_the_limit() {
     // With one node fewer, the limit reaches the node count.
     let mut cluster = Cluster::new(8, 7, 2 * MS);
-    assert_eq!(cluster.burst(&[1], charge(0, 1, 1), 5, 50 * MS), 5);
+    assert_eq!(cluster.send_burst(&[1], build_charge(0, 1, 1), 5, 50 * MS), 5);
     cluster.world.inject(&Fault::Leave { node: 7 });
-    cluster.run(5_000 * MS);
+    cluster.run_for(5_000 * MS);
     assert_eq!(
-        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 7, Duration::ZERO),
+        cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 7, Duration::ZERO),
         2
     );
 }
@@ -262,18 +266,22 @@ fn implicit_leases_that_begin_late_do_not_exceed_the_limit() {
 fn nodes_that_learn_of_a_new_node_at_different_times_keep_the_limit() {
     for seed in 0..4 {
         // With one more node, the implicit leases fall to zero.
-        let mut cluster = Cluster::with_config(config(4, vec![rule("r", 4)], 2 * MS), WaitLimits::CAP, seed);
+        let mut cluster = Cluster::with_config(
+            world_config(4, vec![build_rule("r", 4)], 2 * MS),
+            WaitLimits::CAP,
+            seed,
+        );
         cluster.world.inject(&Fault::Join);
-        cluster.run(2_900 * MS);
+        cluster.run_for(2_900 * MS);
         for client in 1..=40 {
-            let admitted = cluster.burst(
+            let admitted = cluster.send_burst(
                 &[0, 0, 0, 0, 1, 2, 3],
-                charge(0, 2 * client, 1),
+                build_charge(0, 2 * client, 1),
                 7,
                 Duration::ZERO,
             );
             assert_eq!(admitted, 4, "seed {seed} at {:?}", cluster.world.now());
-            cluster.run(50 * MS);
+            cluster.run_for(50 * MS);
         }
     }
 }
@@ -286,7 +294,10 @@ fn a_side_of_a_partition_without_the_oldest_nodes_keeps_the_limit() {
         one_way: false,
         lasts: 5_000 * MS,
     });
-    assert_eq!(cluster.burst(&Vec::from_iter(8..16), charge(0, 1, 1), 16, MS), 3);
+    assert_eq!(
+        cluster.send_burst(&Vec::from_iter(8..16), build_charge(0, 1, 1), 16, MS),
+        3
+    );
 }
 
 #[test]
@@ -296,19 +307,19 @@ fn after_a_long_stall_a_node_waits_until_all_peers_answer() {
     cluster.world.inject(&Fault::Pause { node, lasts });
     // As if the next arbiter considered it dead for another second.
     cluster.world.network.cut(1, node, true);
-    cluster.run(lasts);
+    cluster.run_for(lasts);
     for step in 1..=100 {
-        cluster.run(20 * MS);
+        cluster.run_for(20 * MS);
         if step == 50 {
             cluster.world.network.cut(1, node, false);
         }
         let stalled = cluster.world.node(node);
         let is_ready = stalled.limiter.is_in_touch(stalled.now(cluster.world.now()).wall);
         for to in [1, usize::from(!is_ready)].repeat(12) {
-            cluster.send(to, &[charge(0, 2 * step, 1)]);
+            cluster.send_request(to, &[build_charge(0, 2 * step, 1)]);
         }
     }
-    cluster.drain();
+    cluster.run_until_decided();
     let oracle = &cluster.world.oracle;
     let most = oracle.rows().map(|(row, _)| oracle.admitted(row)).max().unwrap();
     assert!((12..=15).contains(&most), "{most}");
@@ -319,22 +330,27 @@ fn the_grants_that_a_lagging_node_has_yet_to_read_go_to_no_other_node() {
     let mut cluster = Cluster::new(3, 40, 40 * MS);
     // A departing node states that it lags.
     cluster.world.inject(&Fault::Leave { node: 2 });
-    cluster.run(100 * MS);
+    cluster.run_for(100 * MS);
     for node in [2, 0] {
-        (0..40).for_each(|_| cluster.send(node, &[charge(0, 1, 1)]));
-        cluster.run(25 * MS);
+        (0..40).for_each(|_| cluster.send_request(node, &[build_charge(0, 1, 1)]));
+        cluster.run_for(25 * MS);
     }
-    cluster.drain();
+    cluster.run_until_decided();
     assert_eq!(cluster.world.oracle.total, 40);
 }
 
 #[test]
 fn a_grant_that_a_recall_has_overtaken_raises_no_lease() {
-    let mut config = config(5, vec![rule("r", 100)], 2 * MS);
+    let mut config = world_config(5, vec![build_rule("r", 100)], 2 * MS);
     (config.link.jitter, config.link.duplication) = (30 * MS, 0.5);
     let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
     for client in 1..=100 {
-        let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 2 * client, 1), 200, 200 * MS);
+        let admitted = cluster.send_burst(
+            &cluster.all_nodes(),
+            build_charge(0, 2 * client, 1),
+            200,
+            200 * MS,
+        );
         assert!(admitted <= 100, "client {client}: {admitted}");
     }
 }
@@ -343,28 +359,32 @@ fn a_grant_that_a_recall_has_overtaken_raises_no_lease() {
 fn a_lowered_limit_revokes_leases() {
     let mut cluster = Cluster::new(8, 1_000, 2 * MS);
     assert_eq!(
-        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 480, 1_000 * MS),
+        cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 480, 1_000 * MS),
         480
     );
-    cluster.run(200 * MS);
+    cluster.run_for(200 * MS);
     for node in cluster.all_nodes() {
         cluster
             .world
             .node(node)
             .limiter
-            .set_rules(vec![rule("r", 500)], UnixMillis(0));
+            .set_rules(vec![build_rule("r", 500)], UnixMillis(0));
     }
     assert_eq!(
-        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 400, Duration::ZERO),
+        cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 400, Duration::ZERO),
         20
     );
 }
 
 #[test]
 fn without_a_wait_each_node_admits_the_hits_that_it_does_not_know_of() {
-    let mut cluster = Cluster::with_config(config(3, vec![rule("r", 100)], 2 * MS), Duration::ZERO, 1);
+    let mut cluster = Cluster::with_config(
+        world_config(3, vec![build_rule("r", 100)], 2 * MS),
+        Duration::ZERO,
+        1,
+    );
     assert_eq!(
-        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 400, Duration::ZERO),
+        cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 400, Duration::ZERO),
         300
     );
 }
@@ -379,7 +399,7 @@ fn no_request_waits_far_from_the_limit() {
     ] {
         let requests = if pause > 20 * MS { 150 } else { 1_600 };
         let mut cluster = Cluster::new(10, 2_000, 20 * MS);
-        cluster.burst(nodes, charge(0, 1, 1), requests, pause * requests);
+        cluster.send_burst(nodes, build_charge(0, 1, 1), requests, pause * requests);
         assert_eq!(cluster.world.waits().at_once, u64::from(requests));
     }
 }
@@ -390,10 +410,10 @@ fn a_lone_request_takes_one_round_trip_and_two_datagrams_besides_its_count() {
         let mut cluster = Cluster::new(nodes, 5, 2 * MS);
         let mut costs = Vec::new();
         for node in 0..nodes {
-            cluster.run(1_003 * MS);
+            cluster.run_for(1_003 * MS);
             let before = cluster.world.datagrams_sent();
             assert_eq!(
-                cluster.burst(&[node], charge(0, node as u128, 1), 1, Duration::ZERO),
+                cluster.send_burst(&[node], build_charge(0, node as u128, 1), 1, Duration::ZERO),
                 1
             );
             costs.push(cluster.world.datagrams_sent() - before);
@@ -402,9 +422,9 @@ fn a_lone_request_takes_one_round_trip_and_two_datagrams_besides_its_count() {
         // Some coincide with a digest or a probe.
         assert!(costs[nodes / 2] <= 2 + (nodes as u64 - 1), "{costs:?}");
         assert!(
-            cluster.wait_percentile(100) < 1.1,
+            cluster.wait_percentile_round_trips(100) < 1.1,
             "{}",
-            cluster.wait_percentile(100)
+            cluster.wait_percentile_round_trips(100)
         );
     }
 }
@@ -413,18 +433,23 @@ fn a_lone_request_takes_one_round_trip_and_two_datagrams_besides_its_count() {
 fn a_flood_of_new_clients_shares_datagrams() {
     let config = WorldConfig {
         max_keys: 20_000,
-        ..config(10, vec![rule("r", 5)], MS / 2)
+        ..world_config(10, vec![build_rule("r", 5)], MS / 2)
     };
     let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
     let before = cluster.world.datagrams_sent();
     for client in 0..15_000 {
-        cluster.send(client % 10, &[charge(0, client as u128, 1)]);
-        cluster.run(MS / 20);
+        cluster.send_request(client % 10, &[build_charge(0, client as u128, 1)]);
+        cluster.run_for(MS / 20);
     }
-    cluster.drain();
+    cluster.run_until_decided();
     // The counts are late, and the limit still holds.
     assert_eq!(
-        cluster.burst(&cluster.all_nodes(), charge(0, 14_999, 1), 20, Duration::ZERO),
+        cluster.send_burst(
+            &cluster.all_nodes(),
+            build_charge(0, 14_999, 1),
+            20,
+            Duration::ZERO
+        ),
         4
     );
     assert_eq!(cluster.world.oracle.total, 15_004);
@@ -435,28 +460,31 @@ fn a_flood_of_new_clients_shares_datagrams() {
 #[test]
 fn a_flood_of_denied_requests_asks_no_arbiter() {
     let mut cluster = Cluster::new(10, 5, 2 * MS);
-    cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 20, MS);
-    cluster.run(5 * MS);
+    cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 20, MS);
+    cluster.run_for(5 * MS);
     let denied = cluster.world.waits().denied;
-    cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 1_000, 1_000 * MS);
+    cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 1_000, 1_000 * MS);
     assert_eq!(cluster.world.waits().denied - denied, 1_000);
 }
 
 #[test]
 fn a_request_that_one_rule_denies_spends_nothing_of_another() {
     let mut cluster = Cluster::with_config(
-        config(10, vec![rule("client", 5), rule("all", 100)], 2 * MS),
+        world_config(10, vec![build_rule("client", 5), build_rule("all", 100)], 2 * MS),
         WaitLimits::CAP,
         1,
     );
     // An abusive client asks for the whole shared limit, while 95 others send one request each.
     for at in 0..200 {
-        cluster.send(at % 3, &[charge(0, 0, 1), charge(1, 0, 1)]);
+        cluster.send_request(at % 3, &[build_charge(0, 0, 1), build_charge(1, 0, 1)]);
     }
     for client in 1..=95 {
-        cluster.send(client % 10, &[charge(0, client as u128, 1), charge(1, 0, 1)]);
+        cluster.send_request(
+            client % 10,
+            &[build_charge(0, client as u128, 1), build_charge(1, 0, 1)],
+        );
     }
-    cluster.drain();
+    cluster.run_until_decided();
     assert_eq!(cluster.world.oracle.total, 100);
     assert_eq!(cluster.world.waits().timed_out, 0);
 }
@@ -475,16 +503,16 @@ fn a_burst_under_several_windows_admits_the_smallest_limit() {
             .map(|window| window.limit.hits())
             .min()
             .unwrap();
-        let mut cluster = Cluster::with_config(config(10, vec![rule], 20 * MS), WaitLimits::CAP, 1);
+        let mut cluster = Cluster::with_config(world_config(10, vec![rule], 20 * MS), WaitLimits::CAP, 1);
         assert_eq!(
-            cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 300, MS),
+            cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 300, MS),
             smallest,
             "{limits:?}"
         );
         assert!(
-            cluster.wait_percentile(99) <= 3.5,
+            cluster.wait_percentile_round_trips(99) <= 3.5,
             "{limits:?}: {}",
-            cluster.wait_percentile(99)
+            cluster.wait_percentile_round_trips(99)
         );
     }
 }
@@ -498,16 +526,16 @@ fn requests_under_several_windows_are_decided_while_the_table_is_full() {
     let mut cluster = Cluster::with_config(
         WorldConfig {
             max_keys: 64,
-            ..config(10, vec![rule], 2 * MS)
+            ..world_config(10, vec![rule], 2 * MS)
         },
         WaitLimits::CAP,
         1,
     );
     for client in 0..2_000 {
-        cluster.send(client % 10, &[charge(0, client as u128, 1)]);
-        cluster.run(MS);
+        cluster.send_request(client % 10, &[build_charge(0, client as u128, 1)]);
+        cluster.run_for(MS);
     }
-    cluster.drain();
+    cluster.run_until_decided();
     assert!(cluster.world.faults().evicted > 0);
 }
 
@@ -515,8 +543,8 @@ fn requests_under_several_windows_are_decided_while_the_table_is_full() {
 fn a_sliding_window_under_overload_admits_its_rate() {
     let mut sliding = Rule::new("r", ["50/1s".parse().unwrap()]);
     sliding.options.algorithm = Algorithm::Sliding;
-    let mut cluster = Cluster::with_config(config(10, vec![sliding], 80 * MS), WaitLimits::CAP, 1);
-    cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 5_000, 10_000 * MS);
+    let mut cluster = Cluster::with_config(world_config(10, vec![sliding], 80 * MS), WaitLimits::CAP, 1);
+    cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 5_000, 10_000 * MS);
     assert_eq!(cluster.world.waits().timed_out, 0);
     for (row, _) in cluster.world.oracle.rows() {
         assert!(cluster.world.oracle.admitted(row) <= 50, "{row:?}");
@@ -533,11 +561,14 @@ fn the_lease_of_a_client_that_disconnected_serves_the_next_request() {
     let mut cluster = Cluster::new(10, 1, 20 * MS);
     let request = Request {
         stays: MS,
-        ..Request::single(charge(0, 1, 1), Duration::ZERO)
+        ..Request::with_one_charge(build_charge(0, 1, 1), Duration::ZERO)
     };
     cluster.world.arrive(3, request).unwrap();
-    cluster.run(400 * MS);
-    assert_eq!(cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 10, MS), 1);
+    cluster.run_for(400 * MS);
+    assert_eq!(
+        cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 10, MS),
+        1
+    );
 }
 
 #[test]
@@ -546,12 +577,12 @@ fn the_limit_holds_while_a_crashed_node_still_counts_as_alive() {
     for (node, limit) in [(0, 5), (0, 100), (4, 5), (4, 100)] {
         let mut cluster = Cluster::new(10, limit, 2 * MS);
         assert_eq!(
-            cluster.burst(&[2], charge(0, 1, 1), limit / 2, 50 * MS),
+            cluster.send_burst(&[2], build_charge(0, 1, 1), limit / 2, 50 * MS),
             u64::from(limit / 2)
         );
-        cluster.run(200 * MS);
+        cluster.run_for(200 * MS);
         cluster.world.inject(&Fault::Crash { node });
-        let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 300, MS);
+        let admitted = cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 300, MS);
         assert_eq!(admitted, u64::from(limit - limit / 2), "node {node}");
         assert_eq!(cluster.world.waits().timed_out, 0);
     }
@@ -562,7 +593,7 @@ fn both_sides_of_a_partition_serve_and_the_limit_is_exact_soon_after() {
     for outage in [1_500 * MS, 6_000 * MS] {
         let config = WorldConfig {
             detection: (1_000 * MS, 1_800 * MS),
-            ..config(6, vec![rule("r", 100)], 20 * MS)
+            ..world_config(6, vec![build_rule("r", 100)], 20 * MS)
         };
         let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
         let healed_at = cluster.world.now() + outage;
@@ -571,9 +602,15 @@ fn both_sides_of_a_partition_serve_and_the_limit_is_exact_soon_after() {
             one_way: false,
             lasts: outage,
         });
-        assert_eq!(cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 600, MS), 200);
+        assert_eq!(
+            cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 600, MS),
+            200
+        );
         cluster.world.run_until(healed_at + 2_000 * MS).unwrap();
-        assert_eq!(cluster.burst(&cluster.all_nodes(), charge(0, 2, 1), 600, MS), 100);
+        assert_eq!(
+            cluster.send_burst(&cluster.all_nodes(), build_charge(0, 2, 1), 600, MS),
+            100
+        );
     }
 }
 
@@ -584,7 +621,7 @@ fn a_new_client_gets_the_limit_of_one_or_both_sides_while_a_partition_heals() {
         let rules = vec![Rule::new("r", [limit.parse().unwrap()])];
         let config = WorldConfig {
             detection: (1_000 * MS, 1_800 * MS),
-            ..config(6, rules, 4 * MS)
+            ..world_config(6, rules, 4 * MS)
         };
         let mut cluster = Cluster::with_config(config, WaitLimits::CAP, seed);
         // Each side declares the other dead, so its nodes return as members.
@@ -593,12 +630,13 @@ fn a_new_client_gets_the_limit_of_one_or_both_sides_while_a_partition_heals() {
             one_way: false,
             lasts: 6_000 * MS,
         });
-        cluster.run(5_900 * MS);
+        cluster.run_for(5_900 * MS);
         // After the rest of the outage and the detection, a node may still suspect its arbiter, which it probes every 200 ms.
         let exact_from = cluster.world.now() + (100 + 1_800 + 300) * MS;
         for client in 1..=220 {
             let most = if cluster.world.now() < exact_from { 120 } else { 60 };
-            let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 2 * client, 1), 180, 10 * MS);
+            let admitted =
+                cluster.send_burst(&cluster.all_nodes(), build_charge(0, 2 * client, 1), 180, 10 * MS);
             assert!(
                 (60..=most).contains(&admitted),
                 "seed {seed}, {limit}: {admitted} at {:?}",
@@ -612,20 +650,23 @@ fn a_new_client_gets_the_limit_of_one_or_both_sides_while_a_partition_heals() {
 fn the_limit_holds_through_a_rolling_restart() {
     let config = WorldConfig {
         detection: (100 * MS, 300 * MS),
-        ..config(5, vec![rule("r", 1_000)], 2 * MS)
+        ..world_config(5, vec![build_rule("r", 1_000)], 2 * MS)
     };
     let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
     for node in 0..5 {
         cluster.world.inject(&Fault::Leave { node });
-        cluster.run(1_000 * MS);
+        cluster.run_for(1_000 * MS);
         cluster.world.inject(&Fault::Restart { node });
-        cluster.run(1_000 * MS);
-        assert_eq!(cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 190, MS), 190);
+        cluster.run_for(1_000 * MS);
+        assert_eq!(
+            cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 190, MS),
+            190
+        );
     }
     cluster.world.inject(&Fault::Join);
-    cluster.run(1_000 * MS);
+    cluster.run_for(1_000 * MS);
     assert_eq!(
-        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 600, Duration::ZERO),
+        cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 600, Duration::ZERO),
         50
     );
 }
@@ -639,22 +680,22 @@ fn a_blocked_link_and_dropped_large_datagrams_are_reported() {
     };
     let mut cluster = Cluster::new(3, 5, 2 * MS);
     cluster.world.network.cut(0, 1, true);
-    cluster.run(8_000 * MS);
+    cluster.run_for(8_000 * MS);
     assert_eq!(states(&cluster, 1), [LinkState::Unreachable, LinkState::Healthy]);
     assert_eq!(states(&cluster, 2), [LinkState::Healthy; 2]);
     cluster.world.network.cut(0, 1, false);
-    cluster.run(500 * MS);
+    cluster.run_for(500 * MS);
     assert_eq!(states(&cluster, 1), [LinkState::Healthy; 2]);
 
     let mut cluster = Cluster::with_config(
         WorldConfig {
             mtu: 1_000,
-            ..config(3, vec![rule("r", 5)], 2 * MS)
+            ..world_config(3, vec![build_rule("r", 5)], 2 * MS)
         },
         WaitLimits::CAP,
         1,
     );
-    cluster.run(8_000 * MS);
+    cluster.run_for(8_000 * MS);
     assert_eq!(states(&cluster, 0), [LinkState::DropsLargeDatagrams; 2]);
 }
 
@@ -668,14 +709,14 @@ proptest! {
         nodes in 1..12_usize, limit in 1..400_u32, cost in 1..6_u32, micros in 100..20_000_u64,
         delay in 50..30_000_u64, loss in 0..=10_u32, seed: u64,
     ) {
-        let link = Link {
+        let link = LinkConfig {
             delay: Duration::from_micros(delay),
             jitter: Duration::from_micros(delay / 2),
             loss: f64::from(loss) / 100.0,
             duplication: 0.05,
         };
-        let mut cluster = Cluster::with_config(WorldConfig { link, ..config(nodes, vec![rule("r", limit)], MS) }, WaitLimits::CAP, seed);
-        let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 1, cost), 4 * limit, Duration::from_micros(micros));
+        let mut cluster = Cluster::with_config(WorldConfig { link, ..world_config(nodes, vec![build_rule("r", limit)], MS) }, WaitLimits::CAP, seed);
+        let admitted = cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, cost), 4 * limit, Duration::from_micros(micros));
         prop_assert_eq!(admitted, u64::from(limit / cost), "{:?}", cluster.world.waits());
     }
 }

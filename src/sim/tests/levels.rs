@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use weir_core::decide::Outcome;
 
-use super::pools::{Cluster, KEY, MS, SECOND, charge, rule};
+use super::pools::{Cluster, KEY, MS, SECOND, build_charge, build_rule};
 use crate::cluster::fault::Fault;
 
 const ZERO_DURATION: Duration = Duration::ZERO;
 
 impl Cluster {
-    fn send_all(&mut self, node: usize, requests: usize) {
-        (0..requests).for_each(|_| self.send(node, 1, ZERO_DURATION));
+    fn send_requests(&mut self, node: usize, requests: usize) {
+        (0..requests).for_each(|_| self.send_request(node, 1, ZERO_DURATION));
     }
 
     fn pause(&mut self, node: usize, lasts: Duration) {
@@ -35,19 +35,19 @@ fn no_change_of_the_arbiter_undoes_a_reset() {
     ] {
         for (operator, burst) in [(0, 20), (2, 20), (1, 2)] {
             let mut cluster = Cluster::new((3, 1), &[&format!("10/hour burst {burst}")]);
-            assert_eq!(cluster.burst(30, 1, ZERO_DURATION), burst);
-            cluster.run(3 * SECOND);
+            assert_eq!(cluster.send_burst(30, 1, ZERO_DURATION), burst);
+            cluster.run_for(3 * SECOND);
             cluster.world.nodes[operator]
                 .limiter
-                .reset(0, KEY, cluster.wall())
+                .reset(0, KEY, cluster.wall_time())
                 .unwrap();
-            cluster.run(SECOND);
+            cluster.run_for(SECOND);
             cluster.inject(&fault);
-            cluster.run(100 * MS);
-            cluster.send_all(1, 1);
-            cluster.run(15 * SECOND);
+            cluster.run_for(100 * MS);
+            cluster.send_requests(1, 1);
+            cluster.run_for(15 * SECOND);
             assert_eq!(
-                cluster.burst(30, 1, ZERO_DURATION),
+                cluster.send_burst(30, 1, ZERO_DURATION),
                 burst - 1,
                 "{fault:?}, reset on {operator}"
             );
@@ -58,28 +58,32 @@ fn no_change_of_the_arbiter_undoes_a_reset() {
 #[test]
 fn a_debt_of_many_bursts_outlives_all_nodes_until_it_is_repaid_or_reset() {
     for is_reset in [false, true] {
-        let mut costly = rule(&["10/second burst 10"]);
+        let mut costly = build_rule(&["10/second burst 10"]);
         costly.options.hits.response_header = Some("x-cost".parse().unwrap());
         let mut cluster = Cluster::with_rule((3, 1), costly, 0.0, 1);
         let (limiter, started) = (&cluster.world.nodes[2].limiter, cluster.world.now());
-        let (_, reservation) = limiter.hold(&[charge(1)], cluster.wall());
+        let (_, reservation) = limiter.hold(&[build_charge(1)], cluster.wall_time());
         let _ = limiter.settle(reservation, &mut [], |_, _| 2_010);
         cluster.replace_nodes();
-        cluster.run(started + 150 * SECOND - cluster.world.now());
+        cluster.run_for(started + 150 * SECOND - cluster.world.now());
         let node = cluster.world.alive()[1];
-        let wait = cluster.decide(node).denier().unwrap().reset_seconds;
+        let wait = cluster
+            .send_and_await_decision(node)
+            .denier()
+            .unwrap()
+            .reset_seconds;
         assert!((50..=51).contains(&wait), "{wait}");
         if is_reset {
             cluster.world.nodes[node]
                 .limiter
-                .reset(0, KEY, cluster.wall())
+                .reset(0, KEY, cluster.wall_time())
                 .unwrap();
             cluster.replace_nodes();
         } else {
-            cluster.run(Duration::from_secs(wait));
+            cluster.run_for(Duration::from_secs(wait));
         }
         let node = cluster.world.alive()[0];
-        assert_eq!(cluster.decide(node).outcome, Outcome::Admitted);
+        assert_eq!(cluster.send_and_await_decision(node).outcome, Outcome::Admitted);
     }
 }
 
@@ -96,16 +100,16 @@ fn a_new_arbiter_knows_the_tokens_that_were_just_spent() {
         for (nodes, spender, after_tick) in [(2, 0, 25), (2, 1, 50), (3, 0, 50), (3, 2, 25)] {
             for (limit, rate) in [("10/hour burst 20", 0.0), ("25/second burst 20", 25.0)] {
                 let mut cluster = Cluster::new((nodes, 1), &[limit]);
-                cluster.run(after_tick * MS);
+                cluster.run_for(after_tick * MS);
                 let started = cluster.world.now();
-                cluster.send_all(spender, 20);
-                cluster.run(20 * MS);
+                cluster.send_requests(spender, 20);
+                cluster.run_for(20 * MS);
                 cluster.inject(fault);
-                cluster.run(50 * MS);
-                cluster.send_all(1, 40);
-                cluster.drain();
+                cluster.run_for(50 * MS);
+                cluster.send_requests(1, 40);
+                cluster.run_until_decided();
                 let refill = (rate * (cluster.world.now() - started).as_secs_f64()) as u64;
-                let admitted = cluster.admitted();
+                let admitted = cluster.admitted_count();
                 assert!(
                     (20..=most + refill).contains(&admitted),
                     "{limit}, {fault:?}, spent on {spender} of {nodes}: {admitted}, refill {refill}"
@@ -123,14 +127,14 @@ fn a_new_arbiter_charges_unreported_tokens_once() {
         let is_crash = matches!(fault, Fault::Crash { .. });
         if is_crash {
             cluster.inject(&fault);
-            cluster.send(1, 11, ZERO_DURATION);
-            cluster.run(150 * MS);
+            cluster.send_request(1, 11, ZERO_DURATION);
+            cluster.run_for(150 * MS);
         }
-        cluster.send_all(2, 4);
+        cluster.send_requests(2, 4);
         cluster.inject(&fault);
-        cluster.run(6 * SECOND);
+        cluster.run_for(6 * SECOND);
         assert_eq!(
-            cluster.burst(60, 1, ZERO_DURATION),
+            cluster.send_burst(60, 1, ZERO_DURATION),
             if is_crash { 45 } else { 56 },
             "{fault:?}"
         );
@@ -140,12 +144,12 @@ fn a_new_arbiter_charges_unreported_tokens_once() {
 #[test]
 fn a_crash_returns_no_large_grant_that_was_just_spent() {
     let mut cluster = Cluster::new((3, 1), &["10/hour burst 40"]);
-    cluster.run(30 * MS);
-    cluster.send_all(2, 20);
-    cluster.run(5 * MS);
+    cluster.run_for(30 * MS);
+    cluster.send_requests(2, 20);
+    cluster.run_for(5 * MS);
     cluster.inject(&Fault::Crash { node: 2 });
-    cluster.run(6 * SECOND);
-    assert_eq!(cluster.burst(40, 1, ZERO_DURATION), 20);
+    cluster.run_for(6 * SECOND);
+    assert_eq!(cluster.send_burst(40, 1, ZERO_DURATION), 20);
 }
 
 #[test]
@@ -154,12 +158,16 @@ fn a_node_that_joins_gets_no_tokens_that_a_single_node_has_spent() {
     cluster.inject(&Fault::Join);
     let started = cluster.world.now();
     for _ in 0..500 {
-        cluster.send_all(0, 20);
-        cluster.run(10 * MS);
+        cluster.send_requests(0, 20);
+        cluster.run_for(10 * MS);
     }
-    cluster.drain();
+    cluster.run_until_decided();
     let most = 20 + (25.0 * (cluster.world.now() - started).as_secs_f64()) as u64;
-    assert!(cluster.admitted() <= most, "{} of {most}", cluster.admitted());
+    assert!(
+        cluster.admitted_count() <= most,
+        "{} of {most}",
+        cluster.admitted_count()
+    );
 }
 
 #[test]
@@ -167,16 +175,16 @@ fn a_grant_that_a_stalled_node_has_not_read_is_spent_once() {
     for stall in [1, 6] {
         let mut cluster = Cluster::new((3, 10), &["10/hour burst 20"]);
         // All nodes return their leases.
-        assert_eq!(cluster.burst(1, 11, ZERO_DURATION), 1);
-        cluster.run(200 * MS);
-        cluster.send_all(1, 9);
-        cluster.run(7 * MS);
+        assert_eq!(cluster.send_burst(1, 11, ZERO_DURATION), 1);
+        cluster.run_for(200 * MS);
+        cluster.send_requests(1, 9);
+        cluster.run_for(7 * MS);
         cluster.pause(1, stall * SECOND);
-        cluster.run(5 * SECOND);
-        cluster.send_all(2, 20);
-        cluster.run(8 * SECOND);
-        cluster.burst(20, 1, ZERO_DURATION);
-        assert_eq!(11 + cluster.admitted() - 1, 20, "{stall} s");
+        cluster.run_for(5 * SECOND);
+        cluster.send_requests(2, 20);
+        cluster.run_for(8 * SECOND);
+        cluster.send_burst(20, 1, ZERO_DURATION);
+        assert_eq!(11 + cluster.admitted_count() - 1, 20, "{stall} s");
     }
 }
 
@@ -184,22 +192,22 @@ fn a_grant_that_a_stalled_node_has_not_read_is_spent_once() {
 fn tokens_that_are_reported_late_count_as_refilled() {
     let mut cluster = Cluster::new((3, 1), &["100/second burst 120"]);
     for _ in 0..40 {
-        cluster.send_all(1, 9);
-        cluster.run(115 * MS);
-        cluster.send_all(2, 120);
-        cluster.run(2 * SECOND);
+        cluster.send_requests(1, 9);
+        cluster.run_for(115 * MS);
+        cluster.send_requests(2, 120);
+        cluster.run_for(2 * SECOND);
     }
-    assert_eq!(cluster.admitted(), 40 * 129);
+    assert_eq!(cluster.admitted_count(), 40 * 129);
 }
 
 #[test]
 fn a_request_that_the_queues_of_all_nodes_leave_no_token_for_is_denied_early() {
     for size in [(1, 0), (3, 1), (3, 40), (9, 4)] {
         let mut cluster = Cluster::new(size, &["1/second burst 1", "queue 100 for 6500ms"]);
-        (0..18).for_each(|request| cluster.send(request % size.0, 1, ZERO_DURATION));
-        cluster.run(SECOND / 2);
+        (0..18).for_each(|request| cluster.send_request(request % size.0, 1, ZERO_DURATION));
+        cluster.run_for(SECOND / 2);
         let waiting = cluster.world.waiting();
-        cluster.drain();
-        assert_eq!((cluster.admitted(), waiting), (7, 6), "{size:?}");
+        cluster.run_until_decided();
+        assert_eq!((cluster.admitted_count(), waiting), (7, 6), "{size:?}");
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn seed_count(all: u64) -> u64 {
 }
 
 /// Returns the number in the variable `name`, or `default` if it is not set.
-fn env(name: &str, default: u64) -> u64 {
+fn env_number_or(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| {
         value
             .parse()

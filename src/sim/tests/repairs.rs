@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use weir_core::{Hits, KeyHash, Rule, SyncMode};
 
-use super::{env, seed_count};
+use super::{env_number_or, seed_count};
 use crate::cluster::fault::Fault;
-use crate::cluster::network::Link;
+use crate::cluster::network::LinkConfig;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// The approximate number of log versions in one frame, for an hourly rule.
 const VERSIONS_PER_FRAME: u64 = 50;
 
-fn client(number: u64) -> KeyHash {
+fn client_key(number: u64) -> KeyHash {
     KeyHash(u128::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1)
 }
 
-fn quiet_config(nodes: usize, window: &str) -> WorldConfig {
+fn fault_free_config(nodes: usize, window: &str) -> WorldConfig {
     let rule = Rule::new("repaired", [window.parse().expect("a valid limit")]);
     let mut config = WorldConfig::quiet(nodes, vec![rule], SyncMode::Gossip);
     config.max_keys = 100_000;
@@ -26,7 +26,7 @@ fn quiet_config(nodes: usize, window: &str) -> WorldConfig {
     config
 }
 
-fn run(world: &mut World, time: Duration) {
+fn run_for(world: &mut World, time: Duration) {
     let until = world.now() + time;
     world.run_until(until).expect("nothing is judged");
 }
@@ -37,14 +37,14 @@ fn send_requests(world: &mut World, nodes: usize, clients: u64, times: usize) {
         for number in 0..clients {
             let node = (number / 40 + round as u64) as usize % nodes;
             world
-                .request(node, 0, client(number), Hits::ONE)
+                .request(node, 0, client_key(number), Hits::ONE)
                 .expect("nothing is judged");
             if number % 40 == 0 {
-                run(world, Duration::from_millis(2));
+                run_for(world, Duration::from_millis(2));
             }
         }
     }
-    run(world, Duration::from_secs(1));
+    run_for(world, Duration::from_secs(1));
 }
 
 /// Returns the lowest count that `node` has for any client.
@@ -53,7 +53,7 @@ fn min_known_count(world: &World, node: usize) -> u64 {
     counts.min().unwrap_or(0)
 }
 
-fn repairs(world: &World) -> u64 {
+fn repair_count(world: &World) -> u64 {
     let all = world.alive().into_iter();
     all.map(|node| world.replication(node).stats().repairs).sum()
 }
@@ -70,29 +70,32 @@ fn await_catch_up(world: &mut World, nodes: &[usize]) -> Duration {
             world.now() < started + Duration::from_secs(60),
             "{nodes:?} learn for ever"
         );
-        run(world, Duration::from_millis(20));
+        run_for(world, Duration::from_millis(20));
     }
     world.now() - started
 }
 
 #[test]
 fn repairs_end_and_cost_what_is_missing_though_nodes_restart_while_datagrams_are_lost() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_REPAIR_WORLDS", seed_count(3)));
+    let (first, count) = (
+        env_number_or("WEIR_SEED", 0),
+        env_number_or("WEIR_REPAIR_WORLDS", seed_count(3)),
+    );
     for seed in first..first + count {
-        let mut world = World::new(quiet_config(3, "10/hour"), seed);
-        run(&mut world, Duration::from_secs(2));
+        let mut world = World::new(fault_free_config(3, "10/hour"), seed);
+        run_for(&mut world, Duration::from_secs(2));
         let clients = 12_000;
         send_requests(&mut world, 3, clients, 5);
-        world.set_link(Link {
+        world.set_link(LinkConfig {
             loss: 0.2,
-            ..Link::default()
+            ..LinkConfig::default()
         });
         for restarted in [&[1, 2][..], &[0], &[1, 2], &[0]] {
             for node in restarted {
                 world.inject(&Fault::Crash { node: *node });
             }
-            let before = repairs(&world);
-            run(&mut world, Duration::from_millis(20));
+            let before = repair_count(&world);
+            run_for(&mut world, Duration::from_millis(20));
             for node in restarted {
                 world.inject(&Fault::Restart { node: *node });
             }
@@ -105,17 +108,17 @@ fn repairs_end_and_cost_what_is_missing_though_nodes_restart_while_datagrams_are
                 );
             }
             let missing = restarted.len() as u64 * clients * 5 / VERSIONS_PER_FRAME;
-            let sent = repairs(&world) - before;
+            let sent = repair_count(&world) - before;
             assert!(
                 sent < 3 * missing,
                 "seed {seed}: {sent} frames for {missing} after a restart of {restarted:?}"
             );
         }
         world.heal();
-        run(&mut world, Duration::from_secs(3));
-        let before = repairs(&world);
-        run(&mut world, Duration::from_secs(2));
-        assert_eq!(repairs(&world), before, "seed {seed}: repairs go on");
+        run_for(&mut world, Duration::from_secs(3));
+        let before = repair_count(&world);
+        run_for(&mut world, Duration::from_secs(2));
+        assert_eq!(repair_count(&world), before, "seed {seed}: repairs go on");
         world.check_converged().expect("all know all");
     }
 }
@@ -123,14 +126,14 @@ fn repairs_end_and_cost_what_is_missing_though_nodes_restart_while_datagrams_are
 #[test]
 fn a_joiner_does_not_wait_for_what_a_dead_peer_counted_in_windows_that_are_over() {
     for seed in 0..10 {
-        let mut world = World::new(quiet_config(3, "100/second"), seed);
+        let mut world = World::new(fault_free_config(3, "100/second"), seed);
         // The last window ends at 3 s, and its rows are forgotten two seconds later.
-        run(&mut world, Duration::from_millis(2_900));
+        run_for(&mut world, Duration::from_millis(2_900));
         send_requests(&mut world, 3, 30, 3);
         world.inject(&Fault::Crash { node: 1 });
         // They meet the others around that time.
         for _ in 0..10 {
-            run(&mut world, Duration::from_millis(60));
+            run_for(&mut world, Duration::from_millis(60));
             world.inject(&Fault::Join);
         }
         let joined: Vec<_> = (3..13).collect();
@@ -147,10 +150,10 @@ fn a_joiner_does_not_wait_for_what_a_dead_peer_counted_in_windows_that_are_over(
 
 #[test]
 fn a_joiner_is_not_caught_up_while_counts_are_missing() {
-    let mut config = quiet_config(1, "10/hour");
+    let mut config = fault_free_config(1, "10/hour");
     config.replication.repair_frames_per_second = 50;
     let mut world = World::new(config, 1);
-    run(&mut world, Duration::from_secs(1));
+    run_for(&mut world, Duration::from_secs(1));
     send_requests(&mut world, 1, 40_000, 1);
     world.inject(&Fault::Join);
     let took = await_catch_up(&mut world, &[1]);

@@ -8,31 +8,36 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::Outcome;
 use weir_core::gossip::ReplicationConfig;
-use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
+use weir_core::{GossipSendThresholds, Hits, KeyHash, Rule, SyncMode};
 
-use super::{env, seed_count};
+use super::{env_number_or, seed_count};
 use crate::cluster::fault::{Fault, FaultReport};
-use crate::cluster::flood::Flood;
-use crate::cluster::network::Link;
-use crate::scenarios::gossip::{Schedule, ScheduleReport, run_schedule};
+use crate::cluster::flood::FloodKind;
+use crate::cluster::network::LinkConfig;
+use crate::scenarios::gossip::{GossipSchedule, ScheduleReport, run_schedule};
 use crate::scenarios::resets::run_resets;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// Runs the schedule for `seed`. Panics with the end of its trace if it violates an invariant.
 fn run_seed(seed: u64) -> ScheduleReport {
-    let mut schedule = Schedule::random(seed);
+    let mut schedule = GossipSchedule::random(seed);
     run_schedule(&schedule, seed).unwrap_or_else(|(violation, _)| {
         schedule.world.trace = true;
         let trace = run_schedule(&schedule, seed).map_or_else(|(_, trace)| trace, |_| Vec::new());
-        let tail = trace.len().saturating_sub(env("WEIR_TRACE", 60) as usize);
+        let tail = trace
+            .len()
+            .saturating_sub(env_number_or("WEIR_TRACE", 60) as usize);
         panic!("seed {seed}: {violation}\n{}", trace[tail..].join("\n"));
     })
 }
 
 #[test]
 fn every_replica_converges_to_the_truth_after_the_network_heals() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_SCHEDULES", seed_count(2_000)));
+    let (first, count) = (
+        env_number_or("WEIR_SEED", 0),
+        env_number_or("WEIR_SCHEDULES", seed_count(2_000)),
+    );
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let reports = std::thread::scope(|scope| {
         let seeds = |from| (first..first + count).skip(from).step_by(threads);
@@ -82,7 +87,7 @@ fn every_replica_converges_to_the_truth_after_the_network_heals() {
 /// A fault-free world with one client, whose requests come evenly spaced to random nodes.
 struct SteadyLoad {
     limit: u64,
-    rate: f64,
+    requests_per_second: f64,
     world: WorldConfig,
 }
 
@@ -93,7 +98,7 @@ impl SteadyLoad {
             "bounded",
             [format!("{limit}/hour").parse().expect("a valid limit")],
         );
-        let significance = SendThresholds {
+        let significance = GossipSendThresholds {
             alpha_permille: rng.random_range(10..=990),
             epsilon_permille: rng.random_range(0..=100),
         };
@@ -102,14 +107,14 @@ impl SteadyLoad {
         Self {
             limit,
             // Spends the limit within three seconds or within thirty milliseconds.
-            rate: limit as f64 * 10_f64.powf(rng.random_range(-0.5..1.5)),
+            requests_per_second: limit as f64 * 10_f64.powf(rng.random_range(-0.5..1.5)),
             world: WorldConfig {
                 significance,
                 replication: ReplicationConfig {
                     significance,
                     ..quiet.replication.clone()
                 },
-                link: Link {
+                link: LinkConfig {
                     delay,
                     jitter: delay.mul_f64(rng.random_range(0.0..0.3)),
                     loss: 0.0,
@@ -123,21 +128,21 @@ impl SteadyLoad {
     /// Returns the over-admission that docs/internals/protocol.md allows: rate × (coalescing + delay) + ε·L, plus one hit for a
     /// request at the boundary. Jitter is exponential: one datagram in 5·10⁸ takes longer than twenty times the mean.
     fn over_admission_max(&self) -> f64 {
-        let Link { delay, jitter, .. } = self.world.link;
+        let LinkConfig { delay, jitter, .. } = self.world.link;
         let propagation = self.world.replication.coalesce + delay + jitter * 20;
         let epsilon = f64::from(self.world.significance.epsilon_permille) / 1_000.0;
-        (self.rate * propagation.as_secs_f64()).ceil() + 1.0 + epsilon * self.limit as f64
+        (self.requests_per_second * propagation.as_secs_f64()).ceil() + 1.0 + epsilon * self.limit as f64
     }
 
     /// Offers twice the limit, and returns the hits admitted above it.
-    fn over_admission(&self, rng: &mut SmallRng, seed: u64) -> u64 {
+    fn measure_over_admission(&self, rng: &mut SmallRng, seed: u64) -> u64 {
         let mut world = World::new(self.world.clone(), seed);
         world
             .run_until(Duration::from_secs(1))
             .expect("nothing is judged that fails");
         let begun = world.now();
         for request in 0..self.limit * 2 {
-            let at = begun + Duration::from_secs_f64(request as f64 / self.rate);
+            let at = begun + Duration::from_secs_f64(request as f64 / self.requests_per_second);
             world.run_until(at).expect("nothing is judged that fails");
             let node = rng.random_range(0..self.world.nodes);
             world.request(node, 0, KeyHash(1), Hits::ONE).expect("holds");
@@ -148,20 +153,23 @@ impl SteadyLoad {
 
 #[test]
 fn gossip_admits_no_more_than_the_documented_bound_above_the_limit() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_BOUNDED_WORLDS", seed_count(250)));
+    let (first, count) = (
+        env_number_or("WEIR_SEED", 0),
+        env_number_or("WEIR_BOUNDED_WORLDS", seed_count(250)),
+    );
     let (mut exceeded, mut nearest) = (0, 0.0_f64);
     for seed in first..first + count {
         let mut rng = SmallRng::seed_from_u64(seed);
         let bounded = SteadyLoad::random(&mut rng);
         let (excess, most) = (
-            bounded.over_admission(&mut rng, seed),
+            bounded.measure_over_admission(&mut rng, seed),
             bounded.over_admission_max(),
         );
         assert!(
             excess as f64 <= most,
             "seed {seed}: {excess} above {} at {:.0}/s, the bound is {most:.1}: {:?} {:?}",
             bounded.limit,
-            bounded.rate,
+            bounded.requests_per_second,
             bounded.world.link,
             bounded.world.significance,
         );
@@ -177,7 +185,7 @@ fn gossip_admits_no_more_than_the_documented_bound_above_the_limit() {
 
 /// A quiet cluster in which node 0 has admitted one hit of each of `keys` keys, in logs long enough to be
 /// compacted.
-fn with_many_keys(nodes: usize, keys: u64) -> World {
+fn world_with_many_keys(nodes: usize, keys: u64) -> World {
     let rule = Rule::new("many", ["5/year".parse().expect("a valid limit")]);
     let mut config = WorldConfig::quiet(nodes, vec![rule], SyncMode::Gossip);
     config.max_keys = 400_000;
@@ -217,7 +225,7 @@ fn await_rows(world: &mut World, node: usize, keys: u64) {
 
 #[test]
 fn a_joiner_learns_more_rows_than_one_answer_or_buffer_holds() {
-    let mut world = with_many_keys(1, 150_000);
+    let mut world = world_with_many_keys(1, 150_000);
     world.inject(&Fault::Join);
     await_rows(&mut world, 1, 150_000);
     // What is counted afterwards reaches it as well.
@@ -229,7 +237,7 @@ fn a_joiner_learns_more_rows_than_one_answer_or_buffer_holds() {
 
 #[test]
 fn a_restarted_node_gets_its_previous_rows_from_a_relay() {
-    let mut world = with_many_keys(2, 30_000);
+    let mut world = world_with_many_keys(2, 30_000);
     world.inject(&Fault::Crash { node: 0 });
     let gone = world.now() + Duration::from_secs(3);
     world.run_until(gone).expect("nothing is judged");
@@ -238,11 +246,11 @@ fn a_restarted_node_gets_its_previous_rows_from_a_relay() {
 }
 
 /// Returns the key of client `number`. Keys are odd, and distributed like hashes.
-fn client(number: u64) -> KeyHash {
+fn client_key(number: u64) -> KeyHash {
     KeyHash(u128::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1)
 }
 
-fn rule(windows: &[&str]) -> Rule {
+fn build_rule(windows: &[&str]) -> Rule {
     let windows: Vec<_> = windows
         .iter()
         .map(|w| w.parse().expect("a valid limit"))
@@ -252,9 +260,9 @@ fn rule(windows: &[&str]) -> Rule {
 
 #[test]
 fn two_hundred_windows_of_new_keys_joins_crashes_and_leaves_leave_nothing_behind() {
-    let seconds = env("WEIR_LONG_SECONDS", 200);
+    let seconds = env_number_or("WEIR_LONG_SECONDS", 200);
     // Each key counts in a window that ends soon and in one that outlives the test.
-    let mut config = WorldConfig::quiet(4, vec![rule(&["20/second", "1000/hour"])], SyncMode::Gossip);
+    let mut config = WorldConfig::quiet(4, vec![build_rule(&["20/second", "1000/hour"])], SyncMode::Gossip);
     config.max_keys = 256;
     config.link.loss = 0.05;
     let mut world = World::new(config, 11);
@@ -271,7 +279,7 @@ fn two_hundred_windows_of_new_keys_joins_crashes_and_leaves_leave_nothing_behind
             } else {
                 rng.random_range(0..40)
             };
-            world.request(node, 0, client(number), Hits::ONE).unwrap();
+            world.request(node, 0, client_key(number), Hits::ONE).unwrap();
         }
         world.check_kept().unwrap();
         let oldest = world.alive()[0];
@@ -289,8 +297,8 @@ fn two_hundred_windows_of_new_keys_joins_crashes_and_leaves_leave_nothing_behind
 
 /// Floods three nodes with `max_keys` rows each. Returns the world, and how many of 120 clients were denied: 60 send before the
 /// flood, and 60 after.
-fn run_flood(flood: Flood, max_keys: u32) -> (World, usize) {
-    let mut config = WorldConfig::quiet(3, vec![rule(&["1000/hour"])], SyncMode::Gossip);
+fn run_flood(flood: FloodKind, max_keys: u32) -> (World, usize) {
+    let mut config = WorldConfig::quiet(3, vec![build_rule(&["1000/hour"])], SyncMode::Gossip);
     config.max_keys = max_keys;
     // Every row is told, or nobody would hold another's single hits.
     config.significance.epsilon_permille = 0;
@@ -313,7 +321,7 @@ fn count_denied(world: &mut World, clients: std::ops::Range<u64>) -> usize {
     for number in clients {
         let node = number as usize % 3;
         let decision = world
-            .request(node, 0, client(number), Hits::ONE)
+            .request(node, 0, client_key(number), Hits::ONE)
             .expect("every step holds");
         denied += usize::from(decision.outcome != Outcome::Admitted);
         let next = world.now() + Duration::from_millis(5);
@@ -325,7 +333,7 @@ fn count_denied(world: &mut World, clients: std::ops::Range<u64>) -> usize {
 #[test]
 fn a_joiner_that_has_no_room_for_all_of_a_peers_rows_does_not_ask_for_them_again_and_again() {
     let sent = [400, 3_000].map(|keys| {
-        let mut config = WorldConfig::quiet(2, vec![rule(&["1000/hour"])], SyncMode::Gossip);
+        let mut config = WorldConfig::quiet(2, vec![build_rule(&["1000/hour"])], SyncMode::Gossip);
         config.max_keys = 1_024;
         config.significance.epsilon_permille = 0;
         config.replication.significance = config.significance;
@@ -333,7 +341,7 @@ fn a_joiner_that_has_no_room_for_all_of_a_peers_rows_does_not_ask_for_them_again
         world.run_until(Duration::from_secs(1)).unwrap();
         for number in 0..keys {
             world
-                .request(number as usize % 2, 0, client(number), Hits::ONE)
+                .request(number as usize % 2, 0, client_key(number), Hits::ONE)
                 .unwrap();
         }
         world.inject(&Fault::Join);
@@ -350,12 +358,12 @@ fn a_joiner_that_has_no_room_for_all_of_a_peers_rows_does_not_ask_for_them_again
 #[test]
 fn a_peer_that_floods_rows_fills_no_more_than_the_table_and_erases_no_count() {
     for flood in [
-        Flood::Keys,
-        Flood::Future,
-        Flood::Versions,
-        Flood::Counts,
-        Flood::Logs,
-        Flood::Subjects,
+        FloodKind::Keys,
+        FloodKind::Future,
+        FloodKind::Versions,
+        FloodKind::Counts,
+        FloodKind::Logs,
+        FloodKind::Subjects,
     ] {
         let (mut world, denied) = run_flood(flood, 512);
         assert!(world.faults().flooded >= 24_000, "{flood:?}");
@@ -364,10 +372,10 @@ fn a_peer_that_floods_rows_fills_no_more_than_the_table_and_erases_no_count() {
             outcome.unwrap_or_else(|violation| panic!("{flood:?}: {violation}"));
         }
         // New clients inherit evicted counts in a table that is 47 times over, and these are beyond the limit.
-        assert_eq!(denied > 0, flood == Flood::Counts, "{flood:?}");
+        assert_eq!(denied > 0, flood == FloodKind::Counts, "{flood:?}");
         let whole_limit = Hits::try_new(1_000).unwrap();
         for number in 0..60 {
-            let decision = world.request(number as usize % 3, 0, client(number), whole_limit);
+            let decision = world.request(number as usize % 3, 0, client_key(number), whole_limit);
             assert_ne!(decision.unwrap().outcome, Outcome::Admitted, "{flood:?}");
         }
     }
@@ -375,7 +383,10 @@ fn a_peer_that_floods_rows_fills_no_more_than_the_table_and_erases_no_count() {
 
 #[test]
 fn a_client_that_was_reset_never_meets_its_old_counts_again() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_RESET_SCHEDULES", seed_count(400)));
+    let (first, count) = (
+        env_number_or("WEIR_SEED", 0),
+        env_number_or("WEIR_RESET_SCHEDULES", seed_count(400)),
+    );
     let (mut faults, mut resets, mut concurrent) = (FaultReport::default(), 0, 0);
     for seed in first..first + count {
         let report = run_resets(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));

@@ -8,17 +8,17 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::Outcome;
 use weir_core::gossip::ReplicationConfig;
-use weir_core::{Algorithm, Hits, KeyHash, RowKey, Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_core::{Algorithm, GossipSendThresholds, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
-use super::{env, seed_count};
+use super::{env_number_or, seed_count};
 use crate::cluster::fault::Fault;
-use crate::cluster::network::Link;
+use crate::cluster::network::LinkConfig;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 const CLIENT: KeyHash = KeyHash(1);
 
-fn sliding(window: &str) -> Rule {
+fn sliding_rule(window: &str) -> Rule {
     let mut rule = Rule::new("sliding", [window.parse().expect("a valid limit")]);
     rule.options.algorithm = Algorithm::Sliding;
     rule
@@ -49,7 +49,7 @@ impl SlidingRun {
     }
 
     /// Sends one request. Returns whether it was admitted, and by how much the true weighted count then exceeds the limit.
-    fn send(&mut self, node: usize) -> (bool, f64) {
+    fn send_and_measure_excess(&mut self, node: usize) -> (bool, f64) {
         let decision = self
             .world
             .request(node, 0, CLIENT, Hits::ONE)
@@ -75,7 +75,7 @@ impl SlidingRun {
     }
 
     /// Returns the most requests admitted in any interval of one period's length.
-    fn max_per_period(&self) -> usize {
+    fn peak_admissions_per_period(&self) -> usize {
         let period = self.rule.windows[0].period.nominal();
         let within = |start: &Duration| {
             let from_then = self.admission_times.iter().filter(|at| **at >= *start);
@@ -85,34 +85,34 @@ impl SlidingRun {
     }
 }
 
-struct Traffic {
-    rate: f64,
+struct SteadyLoad {
+    requests_per_second: f64,
     world: WorldConfig,
 }
 
-impl Traffic {
+impl SteadyLoad {
     fn random(rng: &mut SmallRng) -> Self {
         let limit = rng.random_range(10..=1_000_u64);
-        let significance = SendThresholds {
+        let significance = GossipSendThresholds {
             alpha_permille: rng.random_range(10..=990),
             epsilon_permille: rng.random_range(0..=50),
         };
         let delay = Duration::from_micros(rng.random_range(100..=20_000));
         let quiet = WorldConfig::quiet(
             rng.random_range(2..=8),
-            vec![sliding(&format!("{limit}/2s"))],
+            vec![sliding_rule(&format!("{limit}/2s"))],
             SyncMode::Gossip,
         );
         Self {
             // From what just fits to ten times as much.
-            rate: limit as f64 / 2.0 * 10_f64.powf(rng.random_range(0.0..1.0)),
+            requests_per_second: limit as f64 / 2.0 * 10_f64.powf(rng.random_range(0.0..1.0)),
             world: WorldConfig {
                 significance,
                 replication: ReplicationConfig {
                     significance,
                     ..quiet.replication.clone()
                 },
-                link: Link {
+                link: LinkConfig {
                     delay,
                     jitter: delay.mul_f64(rng.random_range(0.0..0.3)),
                     loss: 0.0,
@@ -126,29 +126,32 @@ impl Traffic {
     /// Returns the over-admission that docs/limits.md allows: the requests that arrive while a count propagates, plus ε·L per
     /// window.
     fn over_admission_max(&self, limit: u64) -> f64 {
-        let Link { delay, jitter, .. } = self.world.link;
+        let LinkConfig { delay, jitter, .. } = self.world.link;
         let propagation = self.world.replication.coalesce + delay + jitter * 20;
         let epsilon = f64::from(self.world.significance.epsilon_permille) / 1_000.0;
-        (self.rate * propagation.as_secs_f64()).ceil() + 1.0 + 2.0 * epsilon * limit as f64
+        (self.requests_per_second * propagation.as_secs_f64()).ceil() + 1.0 + 2.0 * epsilon * limit as f64
     }
 }
 
 #[test]
 fn over_admission_stays_within_the_documented_bound() {
-    let (first, worlds) = (env("WEIR_SEED", 0), env("WEIR_SLIDING_WORLDS", seed_count(100)));
+    let (first, worlds) = (
+        env_number_or("WEIR_SEED", 0),
+        env_number_or("WEIR_SLIDING_WORLDS", seed_count(100)),
+    );
     let (mut exceeded, mut denied, mut nearest) = (0, 0, 0.0_f64);
     for seed in first..first + worlds {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let traffic = Traffic::random(&mut rng);
+        let traffic = SteadyLoad::random(&mut rng);
         let mut run = SlidingRun::new(traffic.world.clone(), seed);
         let most = traffic.over_admission_max(run.limit);
         run.run_until(Duration::from_secs(1));
         let begun = run.world.now();
-        let requests = (traffic.rate * 7.0) as u64;
+        let requests = (traffic.requests_per_second * 7.0) as u64;
         let mut highest = 0.0_f64;
         for request in 0..requests {
-            run.run_until(begun + Duration::from_secs_f64(request as f64 / traffic.rate));
-            let (is_admitted, excess) = run.send(rng.random_range(0..traffic.world.nodes));
+            run.run_until(begun + Duration::from_secs_f64(request as f64 / traffic.requests_per_second));
+            let (is_admitted, excess) = run.send_and_measure_excess(rng.random_range(0..traffic.world.nodes));
             denied += u64::from(!is_admitted);
             highest = if is_admitted { highest.max(excess) } else { highest };
         }
@@ -156,11 +159,11 @@ fn over_admission_stays_within_the_documented_bound() {
             highest <= most,
             "seed {seed}: {highest:.1} above {} at {:.0}/s, the bound is {most:.1}: {:?} {:?}",
             run.limit,
-            traffic.rate,
+            traffic.requests_per_second,
             traffic.world.link,
             traffic.world.significance,
         );
-        let in_a_period = run.max_per_period() as f64;
+        let in_a_period = run.peak_admissions_per_period() as f64;
         assert!(
             in_a_period <= 2.0 * (run.limit as f64 + most),
             "seed {seed}: {in_a_period}"
@@ -178,23 +181,23 @@ fn over_admission_stays_within_the_documented_bound() {
 }
 
 /// Returns three nodes near the end of a minute, in whose first half the client used up its limit of 60.
-fn exhausted_window(config: WorldConfig) -> SlidingRun {
+fn start_with_exhausted_window(config: WorldConfig) -> SlidingRun {
     let mut run = SlidingRun::new(config, 3);
     run.run_until(Duration::from_secs(1));
     for request in 0..60 {
         run.run_until(Duration::from_secs(1) + Duration::from_millis(request * 500));
-        assert!(run.send(request as usize % 3).0);
+        assert!(run.send_and_measure_excess(request as usize % 3).0);
     }
     run.run_until(Duration::from_secs(50));
-    assert!((0..3).all(|node| !run.send(node).0));
+    assert!((0..3).all(|node| !run.send_and_measure_excess(node).0));
     run
 }
 
 #[test]
 fn a_quiet_client_is_told_the_same_by_every_node_and_by_one_that_joined_since() {
-    let mut run = exhausted_window(WorldConfig::quiet(
+    let mut run = start_with_exhausted_window(WorldConfig::quiet(
         3,
-        vec![sliding("60/minute")],
+        vec![sliding_rule("60/minute")],
         SyncMode::Gossip,
     ));
     // The minute turns at 60 s. Who comes then has seen nothing of what still counts, and nor has who restarts.
@@ -208,7 +211,7 @@ fn a_quiet_client_is_told_the_same_by_every_node_and_by_one_that_joined_since() 
     for second in 80..120 {
         for (turn, node) in (0..).zip([3, 0, 1, 2]) {
             run.run_until(Duration::from_secs(second) + Duration::from_millis(200 * turn));
-            let (is_admitted, excess) = run.send(node);
+            let (is_admitted, excess) = run.send_and_measure_excess(node);
             assert!(
                 !is_admitted || excess <= 0.0,
                 "{excess} above the limit at {second} s by node {node}"
@@ -222,9 +225,9 @@ fn a_quiet_client_is_told_the_same_by_every_node_and_by_one_that_joined_since() 
 
 #[test]
 fn a_partition_lets_each_side_slide_alone_and_the_counts_meet_again() {
-    let mut run = exhausted_window(WorldConfig::quiet(
+    let mut run = start_with_exhausted_window(WorldConfig::quiet(
         3,
-        vec![sliding("60/minute")],
+        vec![sliding_rule("60/minute")],
         SyncMode::Gossip,
     ));
     run.world.inject(&Fault::Partition {
@@ -234,14 +237,14 @@ fn a_partition_lets_each_side_slide_alone_and_the_counts_meet_again() {
     });
     run.run_until(Duration::from_secs(90));
     let mut admitted = 0;
-    while run.send(0).0 || run.send(1).0 {
+    while run.send_and_measure_excess(0).0 || run.send_and_measure_excess(1).0 {
         admitted += 1;
     }
     // Half of the minute before counts on both sides, and neither knows what the other admits now.
     assert_eq!(run.admission_times.len(), 60 + 60, "{admitted}");
     run.run_until(Duration::from_secs(110));
     assert!(
-        (0..3).all(|node| !run.send(node).0),
+        (0..3).all(|node| !run.send_and_measure_excess(node).0),
         "all know of 60 of this minute, and of 10 of the one before"
     );
 }

@@ -9,13 +9,13 @@ use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 use super::seed_count;
 use crate::cluster::fault::Fault;
 use crate::requests::request::Request;
-use crate::scenarios::gossip::{Schedule, run_schedule};
-use crate::world::config::{BoundedWorld, WorldConfig};
+use crate::scenarios::gossip::{GossipSchedule, run_schedule};
+use crate::world::config::{BoundedWorldConfig, WorldConfig};
 use crate::world::state::World;
 
 const LIMIT: u64 = 20;
 
-fn rule(windows: &[&str]) -> Rule {
+fn build_rule(windows: &[&str]) -> Rule {
     let windows = windows.iter().map(|text| text.parse().expect("a valid limit"));
     Rule::new("judged", windows.collect::<Vec<_>>())
 }
@@ -26,15 +26,15 @@ fn self_bootstrap_config(nodes: usize) -> WorldConfig {
         skew: Duration::from_millis(200),
         min_roster: 1,
         listen: Duration::from_millis(500),
-        ..BoundedWorld::default().roster
+        ..BoundedWorldConfig::default().roster
     };
     WorldConfig {
-        bounded: Some(BoundedWorld {
+        bounded: Some(BoundedWorldConfig {
             roster,
-            ..BoundedWorld::default()
+            ..BoundedWorldConfig::default()
         }),
         detection: (Duration::from_millis(20), Duration::from_millis(200)),
-        ..WorldConfig::quiet(nodes, vec![rule(&["20/30s"])], SyncMode::Bounded)
+        ..WorldConfig::quiet(nodes, vec![build_rule(&["20/30s"])], SyncMode::Bounded)
     }
 }
 
@@ -53,12 +53,12 @@ fn send_requests(world: &mut World, node: usize, hits: u64) -> u64 {
             stays: Duration::MAX,
         };
         world.arrive(node, request).expect("no more than the limit");
-        run(world, Duration::from_millis(30));
+        run_for(world, Duration::from_millis(30));
     }
     world.oracle.total - before
 }
 
-fn run(world: &mut World, time: Duration) {
+fn run_for(world: &mut World, time: Duration) {
     let until = world.now() + time;
     world.run_until(until).expect("no more than the limit");
 }
@@ -70,24 +70,24 @@ fn spent_tokens_stay_spent_when_all_nodes_start_from_their_snapshots() {
         for seed in 0..10 {
             let mut world = World::new(self_bootstrap_config(nodes), seed);
             // The first window that begins after all have met.
-            run(&mut world, SECOND * 31);
+            run_for(&mut world, SECOND * 31);
             let first: u64 = (0..nodes).map(|node| send_requests(&mut world, node, 3)).sum();
             assert_eq!(first, 3 * nodes as u64, "{nodes} nodes, seed {seed}");
-            run(&mut world, SECOND);
+            run_for(&mut world, SECOND);
             let mut again = 0;
             // Twice, since the second life leaves a snapshot, too.
             for life in 0..2 {
                 (0..nodes).for_each(|node| world.inject(&Fault::Crash { node }));
-                run(&mut world, SECOND / 2);
+                run_for(&mut world, SECOND / 2);
                 world.inject(&Fault::Restore { node: 0 });
-                run(&mut world, SECOND);
+                run_for(&mut world, SECOND);
                 let most = if life == 0 { 2 } else { LIMIT };
                 again += send_requests(&mut world, 0, most);
-                run(&mut world, SECOND);
+                run_for(&mut world, SECOND);
             }
             assert_eq!(first + again, LIMIT, "{nodes} nodes, seed {seed}");
             (1..nodes).for_each(|node| world.inject(&Fault::Restore { node }));
-            run(&mut world, SECOND * 6);
+            run_for(&mut world, SECOND * 6);
             let more: u64 = (0..nodes).map(|node| send_requests(&mut world, node, 2)).sum();
             assert_eq!(more, 0, "{nodes} nodes, seed {seed}");
             assert!(world.faults().restored > 0);
@@ -108,22 +108,22 @@ fn hits_missing_from_a_founders_snapshot_are_deducted_when_others_restore() {
         .expect("nothing is admitted");
     // Node 0 stops before node 1 admits anything.
     world.inject(&Fault::Crash { node: 0 });
-    run(&mut world, Duration::from_secs(1));
+    run_for(&mut world, Duration::from_secs(1));
     let known_to_one = send_requests(&mut world, 1, LIMIT);
     assert!(known_to_one >= LIMIT / 2);
     world.inject(&Fault::Crash { node: 1 });
     world.inject(&Fault::Restore { node: 0 });
-    run(&mut world, Duration::from_secs(1));
+    run_for(&mut world, Duration::from_secs(1));
     assert_eq!(send_requests(&mut world, 0, 2), 2);
     world.inject(&Fault::Restore { node: 1 });
     // It tells what nobody else does once it is sure of that.
-    run(&mut world, Duration::from_secs(8));
+    run_for(&mut world, Duration::from_secs(8));
     let more: u64 = (0..2).map(|node| send_requests(&mut world, node, LIMIT)).sum();
     assert_eq!(known_to_one + 2 + more, LIMIT);
 }
 
 /// Returns the hits that all nodes admitted in each window of `length` seconds, up to `until`.
-fn admitted(world: &World, length: u64, until: Duration) -> Vec<u64> {
+fn admitted_hits_per_window(world: &World, length: u64, until: Duration) -> Vec<u64> {
     let period = world.rule(0).windows[0].period;
     let start = WorldConfig::quiet(1, Vec::new(), SyncMode::Gossip).starts_at;
     let windows = (0..=until.as_secs() / length).map(|window| RowKey {
@@ -138,9 +138,9 @@ fn admitted(world: &World, length: u64, until: Duration) -> Vec<u64> {
 fn a_paused_node_catches_up_before_it_decides() {
     let mut paused = 0;
     for seed in 0..seed_count(200) {
-        let config = WorldConfig::quiet(3, vec![rule(&["20/4s"])], SyncMode::Gossip);
+        let config = WorldConfig::quiet(3, vec![build_rule(&["20/4s"])], SyncMode::Gossip);
         let mut world = World::new(config, seed);
-        run(&mut world, Duration::from_secs(4));
+        run_for(&mut world, Duration::from_secs(4));
         // Over the start of a window, by all kinds of lengths; requests go on to all three.
         let begins = Duration::from_millis(5_000 + seed * 14);
         let lasts = Duration::from_millis(600 + seed * 37 % 4_000);
@@ -153,9 +153,9 @@ fn a_paused_node_catches_up_before_it_decides() {
             world.run_until(at).expect("every step holds");
             world.knock(usize::try_from(request % 3).expect("small"), 0, KeyHash(7));
         }
-        run(&mut world, Duration::from_secs(4));
+        run_for(&mut world, Duration::from_secs(4));
         paused += world.faults().pauses;
-        let windows = admitted(&world, 4, world.now());
+        let windows = admitted_hits_per_window(&world, 4, world.now());
         assert!(
             windows.iter().all(|admitted| *admitted <= 22),
             "seed {seed}: {windows:?} of 20 admitted, after {lasts:?} from {begins:?} on"
@@ -174,14 +174,14 @@ fn a_clock_that_is_set_wrong_and_right_again_forgets_nothing_of_the_window_in_pr
     ] {
         // One node is set wrong, or all.
         for wrong in [1, 2] {
-            let config = WorldConfig::quiet(2, vec![rule(&["20/hour"])], modes);
+            let config = WorldConfig::quiet(2, vec![build_rule(&["20/hour"])], modes);
             let mut world = World::new(config, 1);
-            run(&mut world, Duration::from_secs(3));
+            run_for(&mut world, Duration::from_secs(3));
             let send_requests = |world: &mut World, hits| -> u64 {
                 let before = world.oracle.total;
                 for node in [0, 1].repeat(hits) {
                     world.knock(node, 0, KeyHash(7));
-                    run(world, Duration::from_millis(100));
+                    run_for(world, Duration::from_millis(100));
                 }
                 world.oracle.total - before
             };
@@ -190,9 +190,9 @@ fn a_clock_that_is_set_wrong_and_right_again_forgets_nothing_of_the_window_in_pr
                 (0..wrong).for_each(|node| world.inject(&Fault::SetClock { node, by_ms }));
             };
             set(&mut world, by_ms);
-            run(&mut world, Duration::from_secs(60));
+            run_for(&mut world, Duration::from_secs(60));
             set(&mut world, -by_ms);
-            run(&mut world, Duration::from_secs(1));
+            run_for(&mut world, Duration::from_secs(1));
             let most = if modes == SyncMode::Local { 30 } else { 10 };
             assert_eq!(send_requests(&mut world, 40), most, "{modes} {by_ms} {wrong}");
         }
@@ -201,32 +201,32 @@ fn a_clock_that_is_set_wrong_and_right_again_forgets_nothing_of_the_window_in_pr
 
 #[test]
 fn counts_from_a_clock_far_ahead_are_dropped() {
-    let mut config = WorldConfig::quiet(2, vec![rule(&["20/hour"])], SyncMode::Gossip);
+    let mut config = WorldConfig::quiet(2, vec![build_rule(&["20/hour"])], SyncMode::Gossip);
     config.judge = false;
     // Every row is told.
     config.significance.epsilon_permille = 0;
     config.replication.significance = config.significance;
     let mut world = World::new(config, 1);
-    run(&mut world, Duration::from_secs(3));
+    run_for(&mut world, Duration::from_secs(3));
     let century = 86_400_000 * 36_525;
     let set = |world: &mut World, by_ms| {
         (0..2).for_each(|node| world.inject(&Fault::SetClock { node, by_ms }));
     };
     set(&mut world, century);
-    run(&mut world, Duration::from_secs(1));
+    run_for(&mut world, Duration::from_secs(1));
     for client in 0..100 {
         world.knock(0, 0, KeyHash(client));
     }
-    run(&mut world, Duration::from_secs(1));
+    run_for(&mut world, Duration::from_secs(1));
     assert_eq!(world.replication(1).stats().rows, 100);
     set(&mut world, -century);
-    run(&mut world, Duration::from_secs(590));
+    run_for(&mut world, Duration::from_secs(590));
     assert_eq!(
         world.replication(1).stats().rows,
         100,
         "it may be set ahead again"
     );
-    run(&mut world, Duration::from_secs(30));
+    run_for(&mut world, Duration::from_secs(30));
     let rows = [0, 1].map(|node| world.replication(node).stats().rows);
     assert_eq!(rows, [0, 0]);
 }
@@ -235,7 +235,7 @@ fn counts_from_a_clock_far_ahead_are_dropped() {
 fn every_replica_converges_despite_pauses_and_clock_jumps() {
     let mut happened = (0, 0);
     for seed in 0..seed_count(400) {
-        let mut schedule = Schedule::random(seed);
+        let mut schedule = GossipSchedule::random(seed);
         // No hour ends: who passed over its end would keep what others have forgotten.
         schedule.world.starts_at = schedule.world.starts_at.plus(Duration::from_secs(1_800));
         let nodes = schedule.world.nodes as u64;

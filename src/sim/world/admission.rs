@@ -13,7 +13,7 @@ use super::event::Event;
 use super::state::World;
 use crate::checks::eviction::TouchedRow;
 use crate::checks::oracle::Violation;
-use crate::requests::request::{Exchange, Request, WaitReport};
+use crate::requests::request::{Request, UpstreamExchange, WaitReport};
 use crate::requests::waiting::{RequestWaker, Waiter, lock};
 
 impl World {
@@ -22,19 +22,19 @@ impl World {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn arrive(&mut self, node: usize, request: Request) -> Result<(), Violation> {
-        self.arrive_with_duration(node, request, Duration::ZERO)
+        self.send_request_with_duration(node, request, Duration::ZERO)
     }
 
     /// Like [`World::arrive`], for a request whose upstream exchange takes the time `lasts`.
-    pub(crate) fn arrive_with_duration(
+    pub(crate) fn send_request_with_duration(
         &mut self,
         node: usize,
         request: Request,
         lasts: Duration,
     ) -> Result<(), Violation> {
-        let exchange = Exchange {
+        let exchange = UpstreamExchange {
             duration: lasts,
-            ..Exchange::default()
+            ..UpstreamExchange::default()
         };
         self.start_request(node, request, exchange)
     }
@@ -44,7 +44,7 @@ impl World {
         &mut self,
         node: usize,
         request: Request,
-        exchange: Exchange,
+        exchange: UpstreamExchange,
     ) -> Result<(), Violation> {
         self.oracle.offered += 1;
         let at = &self.nodes[node];
@@ -60,7 +60,7 @@ impl World {
             }
             self.start_exchange(node, &request.charges, (&decision, Permit::default()), exchange);
             self.record_decision(node, &request.charges, &decision)?;
-            return self.poll_woken();
+            return self.poll_woken_waiters();
         }
         let wait_limits = WaitLimits::new(request.wait, self.lease_wait).with_queues();
         let admission = Admission::new(decision, wait_limits);
@@ -76,14 +76,14 @@ impl World {
         if let Some(at) = gives_up_at {
             self.schedule(
                 at,
-                Event::EndWait {
-                    waiter,
+                Event::EndRequestWait {
+                    waiter_id: waiter,
                     is_disconnect: true,
                 },
             );
         }
         self.poll_waiter(waiter)?;
-        self.poll_woken()
+        self.poll_woken_waiters()
     }
 
     /// Returns the outcomes and wait times of the requests so far.
@@ -108,7 +108,7 @@ impl World {
     }
 
     /// Advances the requests that were woken.
-    pub(crate) fn poll_woken(&mut self) -> Result<(), Violation> {
+    pub(crate) fn poll_woken_waiters(&mut self) -> Result<(), Violation> {
         loop {
             let Some(id) = lock(&self.waits.woken_ids).pop_front() else {
                 return Ok(());
@@ -126,8 +126,8 @@ impl World {
             let (waiter, is_given_up) = (id, false);
             self.schedule(
                 at,
-                Event::EndWait {
-                    waiter,
+                Event::EndRequestWait {
+                    waiter_id: waiter,
                     is_disconnect: is_given_up,
                 },
             );
@@ -150,8 +150,8 @@ impl World {
             if let Some(at) = deadline.filter(|_| deadline != waiter.scheduled_deadline) {
                 self.schedule(
                     at,
-                    Event::EndWait {
-                        waiter: id,
+                    Event::EndRequestWait {
+                        waiter_id: id,
                         is_disconnect: false,
                     },
                 );
@@ -210,7 +210,7 @@ impl World {
             Some(cpu) => cpu.is_woken = true,
             None => at.replication.handle_local_change(now),
         }
-        self.flush_and_check(node, touched)
+        self.gossip_and_check_rows(node, touched)
     }
 
     /// Records a final decision in the oracle, and checks the invariants.
@@ -258,7 +258,7 @@ impl World {
         {
             self.check_consumed_tokens(node, row)?;
             if is_admitted {
-                self.check_tokens(row, *limit)?;
+                self.check_tokens_within_limit(row, *limit)?;
             }
         }
         let touched: Vec<_> = rows
@@ -271,7 +271,7 @@ impl World {
         if decision.due.is_due() {
             self.wake_gossip(node, &touched)
         } else if self.config.judge && self.config.bounded.is_none() {
-            self.flush_and_check(node, &touched)
+            self.gossip_and_check_rows(node, &touched)
         } else {
             Ok(())
         }
@@ -286,10 +286,10 @@ impl World {
             row,
             limit,
             hits,
-            is_bounded: view.is_some_and(|view| view.bounded),
-            started_after_switch: at.started_at() >= self.bounded_switch_at,
+            decided_in_bounded_mode: view.is_some_and(|view| view.bounded),
+            node_started_after_mode_switch: at.started_at() >= self.bounded_mode_switch_at,
         };
-        let result = self.limit_checker.check(&admission);
+        let result = self.limit_checker.check_admission(&admission);
         result.map_err(|what| self.violation(format!("n{node}: {what}")))
     }
 }

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use weir_core::bounded::RosterConfig;
 use weir_core::gossip::ReplicationConfig;
-use weir_core::{Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_core::{GossipSendThresholds, Rule, SyncMode, UnixMillis};
 
-use crate::cluster::network::Link;
-use crate::cluster::node::EPOCH;
+use crate::cluster::network::LinkConfig;
+use crate::cluster::node::DEFAULT_WALL_CLOCK_ORIGIN;
 
 /// A deliberate defect in bounded mode, which shows that the simulator's checks would detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sabotage {
+pub enum InjectedBug {
     /// A node does not deduct the tokens that it grants.
     Undeducted,
     /// Members take shares of windows that began before they joined the roster.
@@ -24,7 +24,7 @@ pub enum Sabotage {
 
 /// The additional settings for simulating bounded mode.
 #[derive(Clone, Debug)]
-pub struct BoundedWorld {
+pub struct BoundedWorldConfig {
     /// The roster settings.
     pub roster: RosterConfig,
     /// The maximum delay of a membership message.
@@ -34,10 +34,10 @@ pub struct BoundedWorld {
     /// The time for which the membership state of a dead node is retained.
     pub retention: Duration,
     /// A deliberate defect to inject, if any.
-    pub sabotage: Option<Sabotage>,
+    pub sabotage: Option<InjectedBug>,
 }
 
-impl Default for BoundedWorld {
+impl Default for BoundedWorldConfig {
     fn default() -> Self {
         Self {
             roster: RosterConfig {
@@ -66,13 +66,13 @@ pub struct WorldConfig {
     /// The sync mode.
     pub mode: SyncMode,
     /// The thresholds α and ε, which decide when a count is sent to peers.
-    pub significance: SendThresholds,
+    pub significance: GossipSendThresholds,
     /// The maximum number of rows per node.
     pub max_keys: u32,
     /// The replication settings.
     pub replication: ReplicationConfig,
     /// The behavior of every link.
-    pub link: Link,
+    pub link: LinkConfig,
     /// The maximum datagram size in bytes. Larger datagrams are dropped.
     pub mtu: usize,
     /// The maximum initial clock offset in milliseconds, in either direction.
@@ -88,7 +88,7 @@ pub struct WorldConfig {
     /// The true wall-clock time at virtual time zero.
     pub starts_at: UnixMillis,
     /// Enables the simulation of bounded mode: rosters, handoffs and token transfers.
-    pub bounded: Option<BoundedWorld>,
+    pub bounded: Option<BoundedWorldConfig>,
 }
 
 impl WorldConfig {
@@ -100,17 +100,17 @@ impl WorldConfig {
             nodes,
             rules,
             mode,
-            significance: SendThresholds::default(),
+            significance: GossipSendThresholds::default(),
             max_keys: 4_096,
             replication: ReplicationConfig::default(),
-            link: Link::default(),
+            link: LinkConfig::default(),
             mtu: 1_200,
             skew_ms: 0,
             drift_ppm: 0,
             detection: (Duration::from_millis(100), Duration::from_millis(1_500)),
             trace: false,
             judge: true,
-            starts_at: EPOCH,
+            starts_at: DEFAULT_WALL_CLOCK_ORIGIN,
             bounded: None,
         }
     }

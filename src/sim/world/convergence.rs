@@ -190,7 +190,7 @@ impl World {
     /// # Errors
     /// The first data structure that is too large.
     pub fn check_kept(&self) -> Result<(), Violation> {
-        let recent = self.count_recent_nodes(DEAD_REPLICA_TTL);
+        let recent = self.count_recently_alive_nodes(DEAD_REPLICA_TTL);
         let forged = usize::try_from(self.faults().flooded / flood::ROWS_PER_FRAME).unwrap_or(0);
         for node in self.alive() {
             let kept = self.nodes[node].replication.kept();

@@ -7,16 +7,16 @@ use weir_core::replica::ReplicaId;
 use weir_core::{KeyHash, RowKey};
 
 use crate::cluster::bounded_node::MemberUpdates;
-use crate::cluster::flood::Flood;
+use crate::cluster::flood::FloodKind;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Event {
-    Deliver {
+    DeliverFrame {
         to: usize,
         from: usize,
         frame: Vec<u8>,
     },
-    Wake {
+    WakeNode {
         node: usize,
     },
     /// An iteration of the gossip thread of a node with a CPU model.
@@ -29,14 +29,14 @@ pub(crate) enum Event {
         rule: usize,
         key: KeyHash,
     },
-    DetectMembers {
+    DetectMembershipChange {
         node: usize,
     },
     EndPartition {
         side: Vec<usize>,
         one_way: bool,
     },
-    NodeLeft {
+    StopAfterLeave {
         node: usize,
     },
     /// A round of membership gossip.
@@ -49,19 +49,19 @@ pub(crate) enum Event {
         message_id: u64,
     },
     /// The node applies its current membership state.
-    UpdateView {
+    UpdateMembershipView {
         node: usize,
     },
     LeaveTimeout {
         node: usize,
         generation: u64,
     },
-    NodeDeparted {
+    StopAfterHandoff {
         node: usize,
         generation: u64,
     },
-    EndWait {
-        waiter: u64,
+    EndRequestWait {
+        waiter_id: u64,
         is_disconnect: bool,
     },
     /// The exchange that holds these concurrency slots ends.
@@ -70,8 +70,8 @@ pub(crate) enum Event {
     },
     Flood {
         node: usize,
-        flood: Flood,
-        serial: u64,
+        flood: FloodKind,
+        frame_number: u64,
         /// The number of frames that follow this one.
         frames_left: u32,
     },
@@ -79,14 +79,14 @@ pub(crate) enum Event {
 
 impl Event {
     /// Returns the node that must be running to handle this event.
-    pub(super) fn required_node(&self) -> Option<usize> {
+    pub(super) fn node_required_to_run(&self) -> Option<usize> {
         match self {
-            Self::Deliver { to: node, .. }
+            Self::DeliverFrame { to: node, .. }
             | Self::MemberUpdate { to: node, .. }
-            | Self::Wake { node }
+            | Self::WakeNode { node }
             | Self::Request { node, .. }
-            | Self::DetectMembers { node }
-            | Self::UpdateView { node }
+            | Self::DetectMembershipChange { node }
+            | Self::UpdateMembershipView { node }
             | Self::MembershipRound { node, .. } => Some(*node),
             _ => None,
         }
@@ -95,7 +95,7 @@ impl Event {
 
 /// The membership messages in transit, and the grants that [`Sabotage::Undeducted`](super::config::Sabotage) has undone.
 #[derive(Debug, Default)]
-pub(crate) struct Mailbox {
+pub(crate) struct MembershipMailbox {
     pub(super) messages: BTreeMap<u64, Arc<MemberUpdates>>,
     pub(super) last_id: u64,
     pub(crate) refunded_grants: BTreeMap<(ReplicaId, RowKey, usize), u64>,

@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::config::Sabotage;
+use super::config::InjectedBug;
 use super::event::Event;
-use crate::checks::eviction::{TableChecker, TouchedRow};
+use crate::checks::eviction::{CounterTableChecker, TouchedRow};
 use crate::checks::oracle::Violation;
-use crate::checks::trace::describe;
-use crate::cluster::node::index_of;
+use crate::checks::trace::describe_frame;
+use crate::cluster::node::node_index_of;
 use crate::world::state::World;
 
 /// The number of datagrams that the socket of a paused node buffers. Further ones are dropped.
@@ -28,8 +28,8 @@ impl World {
                 break;
             };
             self.now = self.now.max(at);
-            self.handle(event)?;
-            self.poll_woken()?;
+            self.dispatch_event(event)?;
+            self.poll_woken_waiters()?;
         }
         self.now = self.now.max(until);
         Ok(())
@@ -38,13 +38,13 @@ impl World {
     /// Defers `event` if its node is paused. Returns the event if it can be handled now.
     fn defer_if_paused(&mut self, event: Event) -> Option<Event> {
         let Some(node) = event
-            .required_node()
+            .node_required_to_run()
             .filter(|node| self.nodes[*node].paused_until > self.now)
         else {
             return Some(event);
         };
         let until = self.nodes[node].paused_until;
-        if matches!(event, Event::Deliver { .. }) {
+        if matches!(event, Event::DeliverFrame { .. }) {
             if self.nodes[node].unread_datagrams >= UNREAD_DATAGRAMS_MAX {
                 self.faults.lost += 1;
                 return None;
@@ -55,89 +55,94 @@ impl World {
         None
     }
 
-    fn handle(&mut self, event: Event) -> Result<(), Violation> {
+    fn dispatch_event(&mut self, event: Event) -> Result<(), Violation> {
         let Some(event) = self.defer_if_paused(event) else {
             return Ok(());
         };
         match event {
             Event::Request { node, rule, key } => self.try_request(node, rule, key)?,
             Event::GossipPoll { node } => self.poll_gossip(node),
-            Event::Deliver { to, from, frame } => {
+            Event::DeliverFrame { to, from, frame } => {
                 if let Some(cpu) = &mut self.nodes[to].cpu {
-                    self.faults.lost += u64::from(!cpu.receive(frame, self.now));
+                    self.faults.lost += u64::from(!cpu.try_enqueue_datagram(frame, self.now));
                     self.schedule_poll(to);
                     return Ok(());
                 }
                 self.nodes[to].unread_datagrams = self.nodes[to].unread_datagrams.saturating_sub(1);
-                if self.nodes[to].alive && !self.nodes[to].is_hostile {
+                if self.nodes[to].is_alive && !self.nodes[to].is_hostile {
                     let now = self.nodes[to].now(self.now);
                     let outcome = self.nodes[to].replication.handle_datagram(&frame, now);
-                    self.add_trace(|| format!("n{to} <- n{from} {} {outcome:?}", describe(&frame)));
-                    self.propagation.observe(to, &self.nodes[to], self.now);
+                    self.add_trace(|| format!("n{to} <- n{from} {} {outcome:?}", describe_frame(&frame)));
+                    self.propagation
+                        .update_samples_for_node(to, &self.nodes[to], self.now);
                     if self.config.judge && self.config.bounded.is_some() {
                         self.check_token_transfers(to, &frame)?;
                     }
                     let touched = if self.config.judge && self.config.bounded.is_none() {
-                        TableChecker::touched_rows(&frame)
+                        CounterTableChecker::rows_in_frame(&frame)
                     } else {
                         Vec::new()
                     };
-                    self.flush_and_check(to, &touched)?;
+                    self.gossip_and_check_rows(to, &touched)?;
                 }
             }
-            Event::Wake { node } => {
+            Event::WakeNode { node } => {
                 // A superseded wake-up must not clear the scheduled one, or each would keep scheduling a duplicate.
                 self.nodes[node].wake_at.take_if(|planned| *planned <= self.now);
                 if self.is_alive(node) && !self.schedule_poll(node) {
                     let now = self.nodes[node].now(self.now);
                     self.nodes[node].replication.handle_timeout(now);
-                    self.flush_and_check(node, &[])?;
+                    self.gossip_and_check_rows(node, &[])?;
                 }
             }
-            Event::DetectMembers { node } => match self.resumes_at(node) {
-                Some(at) => self.schedule(at, Event::DetectMembers { node }),
+            Event::DetectMembershipChange { node } => match self.resumes_at(node) {
+                Some(at) => self.schedule(at, Event::DetectMembershipChange { node }),
                 None => self.update_membership(node),
             },
             Event::EndPartition { side, one_way } => {
                 self.set_partition(&side, one_way, false);
-                self.schedule_detection();
+                self.schedule_membership_detection();
             }
-            Event::NodeLeft { node } => {
-                self.nodes[node].alive = false;
-                self.stop_times.push(self.now);
-                self.schedule_detection();
+            Event::StopAfterLeave { node } => {
+                self.nodes[node].is_alive = false;
+                self.node_stop_times.push(self.now);
+                self.schedule_membership_detection();
             }
             Event::Flood {
                 node,
                 flood,
-                serial,
+                frame_number: serial,
                 frames_left: left,
             } => self.send_flood_frame(node, flood, serial, left),
             Event::MembershipRound { node, generation } => self.run_membership_round(node, generation),
             Event::MemberUpdate { to, message_id } => self.receive_updates(to, message_id),
-            Event::UpdateView { node } => {
-                self.update_view(node);
+            Event::UpdateMembershipView { node } => {
+                self.update_membership_view(node);
                 self.flush(node);
             }
             Event::LeaveTimeout { node, generation } => self.time_out_leave(node, generation),
-            Event::NodeDeparted { node, generation } => {
+            Event::StopAfterHandoff { node, generation } => {
                 let at = &self.nodes[node];
-                if at.alive && at.replica.generation.0 == generation {
-                    self.nodes[node].alive = false;
-                    self.stop_times.push(self.now);
-                    self.schedule_detection();
+                if at.is_alive && at.replica.generation.0 == generation {
+                    self.nodes[node].is_alive = false;
+                    self.node_stop_times.push(self.now);
+                    self.schedule_membership_detection();
                 }
             }
             Event::EndExchange { exchange_id } => self.end_exchange(exchange_id)?,
-            Event::EndWait {
-                waiter,
+            Event::EndRequestWait {
+                waiter_id: waiter,
                 is_disconnect: is_given_up,
             } => self.end_wait(waiter, is_given_up)?,
         }
         Ok(())
     }
 
-    pub(crate) fn flush_and_check(&mut self, node: usize, touched: &[TouchedRow]) -> Result<(), Violation> {
+    pub(crate) fn gossip_and_check_rows(
+        &mut self,
+        node: usize,
+        touched: &[TouchedRow],
+    ) -> Result<(), Violation> {
         self.flush(node);
         if self.config.judge && self.config.bounded.is_none() {
             let outcome = self
@@ -150,12 +155,12 @@ impl World {
 
     pub(super) fn transmit(&mut self, from: usize, to: usize, frame: &[u8]) {
         #[cfg(test)]
-        crate::digest::record((self.now, from, to, frame));
+        crate::digest::record_event((self.now, from, to, frame));
         // Encryption adds 45 bytes.
         let bytes = frame.len() + 45;
         for at in self.network.send(from, to, bytes, self.now, &mut self.rng) {
             let frame = frame.to_vec();
-            self.schedule(at, Event::Deliver { to, from, frame });
+            self.schedule(at, Event::DeliverFrame { to, from, frame });
         }
     }
 
@@ -171,18 +176,18 @@ impl World {
             self.add_trace(|| format!("n{node} {notices:?}"));
         }
         self.poll_escrow(node);
-        self.transmit_all(node);
+        self.transmit_outbox(node);
     }
 
     /// Empties the outbox of a node, and schedules its next wake-up.
-    pub(crate) fn transmit_all(&mut self, node: usize) {
+    pub(crate) fn transmit_outbox(&mut self, node: usize) {
         while let Some(transmit) = self.nodes[node].replication.poll_transmit() {
             if self.config.judge && self.config.bounded.is_none() {
                 self.table_checker
-                    .record_sent(&self.nodes[node].replica, &transmit.payload);
+                    .record_sent_frame(&self.nodes[node].replica, &transmit.payload);
             }
-            for to in transmit.to.iter().filter_map(|to| index_of(*to)) {
-                if self.sabotage() == Some(Sabotage::Undeducted) {
+            for to in transmit.to.iter().filter_map(|to| node_index_of(*to)) {
+                if self.injected_bug() == Some(InjectedBug::Undeducted) {
                     self.refund_grants(node, &transmit.payload, to);
                 }
                 self.transmit(node, to, &transmit.payload);
@@ -199,7 +204,7 @@ impl World {
             .max(self.now + Duration::from_micros(10));
         if self.nodes[node].wake_at.is_none_or(|planned| wake < planned) {
             self.nodes[node].wake_at = Some(wake);
-            self.schedule(wake, Event::Wake { node });
+            self.schedule(wake, Event::WakeNode { node });
         }
     }
 }

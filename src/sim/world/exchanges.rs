@@ -6,7 +6,7 @@ use weir_core::lease::Permit;
 use super::event::Event;
 use super::state::World;
 use crate::checks::oracle::Violation;
-use crate::requests::request::Exchange;
+use crate::requests::request::UpstreamExchange;
 use crate::requests::slots::ActiveExchange;
 
 impl World {
@@ -16,10 +16,10 @@ impl World {
         node: usize,
         charges: &[Charge],
         (decision, permit): (&Decision, Permit),
-        exchange: Exchange,
+        exchange: UpstreamExchange,
     ) {
         let mut reservation = None;
-        if let Some(id) = exchange.id {
+        if let Some(id) = exchange.request_id {
             self.waits.decisions.push((id, self.now, decision.clone()));
             let is_held = |charge: &Charge| self.rule(charge.rule).options.hits.is_known_later();
             let held: Vec<_> = charges.iter().copied().filter(is_held).collect();
@@ -35,7 +35,7 @@ impl World {
             return;
         };
         let slots = &mut self.waits.exchanges;
-        let in_flight = slots.in_flight.entry(charge.key).or_default();
+        let in_flight = slots.in_flight_by_client.entry(charge.key).or_default();
         *in_flight += 1;
         slots.in_flight_peak = slots.in_flight_peak.max(*in_flight);
         slots.last_id += 1;
@@ -44,7 +44,7 @@ impl World {
             client: charge.key,
             permit,
             reservation,
-            cost: exchange.cost,
+            response_cost: exchange.response_cost,
         };
         let exchange_id = slots.last_id;
         slots.by_id.insert(exchange_id, held);
@@ -60,12 +60,12 @@ impl World {
             self.schedule(at, Event::EndExchange { exchange_id });
             return Ok(());
         }
-        let in_flight = self.waits.exchanges.in_flight.entry(held.client);
+        let in_flight = self.waits.exchanges.in_flight_by_client.entry(held.client);
         in_flight.and_modify(|count| *count -= 1);
         let limiter = &self.nodes[held.node].limiter;
         let due = held
             .reservation
-            .map(|reservation| limiter.settle(reservation, &mut [], |_, _| held.cost));
+            .map(|reservation| limiter.settle(reservation, &mut [], |_, _| held.response_cost));
         if held.permit.release() || due.is_some_and(|due| due.is_due()) {
             self.wake_gossip(held.node, &[])
         } else {

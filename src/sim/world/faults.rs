@@ -7,8 +7,8 @@ use weir_core::gossip::codec::DeltaRow;
 
 use super::event::Event;
 use crate::cluster::fault::Fault;
-use crate::cluster::flood::{self, Flood};
-use crate::cluster::network::Link;
+use crate::cluster::flood::{self, FloodKind};
+use crate::cluster::network::LinkConfig;
 use crate::cluster::node::Node;
 use crate::world::state::World;
 
@@ -18,31 +18,31 @@ impl World {
         self.add_trace(|| format!("fault {fault:?}"));
         match fault {
             Fault::Crash { node } if self.is_alive(*node) => {
-                self.nodes[*node].alive = false;
-                self.waits.abandon(*node);
-                self.stop_times.push(self.now);
+                self.nodes[*node].is_alive = false;
+                self.waits.abandon_node_requests(*node);
+                self.node_stop_times.push(self.now);
                 self.faults.crashes += 1;
-                self.schedule_detection();
+                self.schedule_membership_detection();
             }
             Fault::Restart { node }
-                if *node < self.nodes.len() && !self.nodes[*node].alive && self.may_start_node() =>
+                if *node < self.nodes.len() && !self.nodes[*node].is_alive && self.may_start_node() =>
             {
                 self.restart(*node, &[]);
                 self.faults.restarts += 1;
-                self.schedule_detection();
+                self.schedule_membership_detection();
             }
             Fault::Restore { node }
-                if *node < self.nodes.len() && !self.nodes[*node].alive && self.may_start_node() =>
+                if *node < self.nodes.len() && !self.nodes[*node].is_alive && self.may_start_node() =>
             {
                 let snapshot = self.nodes[*node].snapshot(self.now);
                 self.restart(*node, &snapshot);
                 self.faults.restarts += 1;
-                self.schedule_detection();
+                self.schedule_membership_detection();
             }
             Fault::Join if self.may_start_node() => {
                 self.start_new_node();
                 self.faults.joins += 1;
-                self.schedule_detection();
+                self.schedule_membership_detection();
             }
             Fault::Leave { node } if self.is_alive(*node) && self.config.bounded.is_some() => {
                 if self.serving().contains(node) {
@@ -54,7 +54,7 @@ impl World {
                 let now = self.nodes[*node].now(self.now);
                 self.nodes[*node].replication.handle_leave(now);
                 self.faults.leaves += 1;
-                self.schedule_in(Duration::from_millis(500), Event::NodeLeft { node: *node });
+                self.schedule_in(Duration::from_millis(500), Event::StopAfterLeave { node: *node });
                 self.flush(*node);
             }
             Fault::Pause { node, lasts } if self.is_alive(*node) => {
@@ -72,11 +72,11 @@ impl World {
                 self.nodes[node].is_hostile = true;
                 self.table_checker.mark_hostile(&self.nodes[node].replica);
                 self.faults.floods += 1;
-                self.schedule_detection();
+                self.schedule_membership_detection();
                 let first = Event::Flood {
                     node,
                     flood: *flood,
-                    serial: 0,
+                    frame_number: 0,
                     frames_left: *frames,
                 };
                 // Wait until all nodes know the sender, because rows from unknown replicas are adopted like those of dead
@@ -93,28 +93,28 @@ impl World {
                         one_way: *one_way,
                     },
                 );
-                self.schedule_detection();
+                self.schedule_membership_detection();
             }
             other => self.inject_bounded_fault(other),
         }
     }
 
     /// Makes every link behave like `link` from now on.
-    pub fn set_link(&mut self, link: Link) {
+    pub fn set_link(&mut self, link: LinkConfig) {
         self.network.set_link(link);
     }
 
     /// Ends all partitions, loss and duplication.
     pub fn heal(&mut self) {
         self.network.heal();
-        self.schedule_detection();
+        self.schedule_membership_detection();
     }
 
     /// Sends one frame of a flood to all nodes, and schedules the next.
-    pub(super) fn send_flood_frame(&mut self, node: usize, flood: Flood, serial: u64, left: u32) {
+    pub(super) fn send_flood_frame(&mut self, node: usize, flood: FloodKind, serial: u64, left: u32) {
         let at = &self.nodes[node];
         let wall = at.now(self.now).wall;
-        let frame = flood.frame(&at.replica, &self.config.rules[0], wall, serial, &mut self.rng);
+        let frame = flood.forge_frame(&at.replica, &self.config.rules[0], wall, serial, &mut self.rng);
         self.faults.flooded += flood::ROWS_PER_FRAME;
         for to in self.alive() {
             self.transmit(node, to, &frame);
@@ -123,7 +123,7 @@ impl World {
             let next = Event::Flood {
                 node,
                 flood,
-                serial: serial + 1,
+                frame_number: serial + 1,
                 frames_left: left - 1,
             };
             self.schedule_in(flood::FRAME_INTERVAL, next);
@@ -131,7 +131,7 @@ impl World {
     }
 
     fn restart(&mut self, index: usize, snapshot: &[DeltaRow]) {
-        let (evicted, rejected) = self.nodes[index].dropped_row_counts();
+        let (evicted, rejected) = self.nodes[index].evicted_and_rejected_rows();
         self.faults.evicted += evicted;
         self.faults.refused += rejected;
         let clock = self.nodes[index].clock_error;

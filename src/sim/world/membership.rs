@@ -32,7 +32,7 @@ impl World {
         let at = &self.nodes[node];
         let bounded_state = at.bounded.as_ref();
         let stays = bounded_state.is_none_or(|s| s.leave_stage == LeaveStage::Staying);
-        at.alive && !at.is_hostile && stays
+        at.is_alive && !at.is_hostile && stays
     }
 
     /// Schedules the first membership round of a node that has just started.
@@ -50,7 +50,7 @@ impl World {
         let (Some(state), Some(bounded)) = (&at.bounded, &self.config.bounded) else {
             return;
         };
-        if !at.alive || at.replica.generation.0 != generation {
+        if !at.is_alive || at.replica.generation.0 != generation {
             return;
         }
         let round = bounded.round;
@@ -65,7 +65,7 @@ impl World {
     }
 
     /// Sends the membership state of `node` to all other live nodes.
-    pub(crate) fn broadcast_state(&mut self, node: usize) {
+    pub(crate) fn broadcast_member_state(&mut self, node: usize) {
         let Some(state) = &self.nodes[node].bounded else {
             return;
         };
@@ -95,9 +95,9 @@ impl World {
         let Some(updates) = self.mailbox.messages.remove(&message_id) else {
             return;
         };
-        let sabotage = self.sabotage();
+        let sabotage = self.injected_bug();
         let at = &mut self.nodes[to];
-        let Some(state) = at.bounded.as_mut().filter(|_| at.alive) else {
+        let Some(state) = at.bounded.as_mut().filter(|_| at.is_alive) else {
             return;
         };
         let mut updates = updates.as_ref().clone();
@@ -106,10 +106,10 @@ impl World {
                 .iter_mut()
                 .for_each(|(_, member)| corrupt_state(member, sabotage));
         }
-        if state.merge_updates(updates) && !std::mem::replace(&mut state.is_view_scheduled, true) {
+        if state.merge_updates(updates) && !std::mem::replace(&mut state.is_view_update_scheduled, true) {
             // Updates that arrive close together are applied together.
             let soon = Duration::from_millis(self.rng.random_range(0..5));
-            self.schedule_in(soon, Event::UpdateView { node: to });
+            self.schedule_in(soon, Event::UpdateMembershipView { node: to });
         }
     }
 
@@ -118,7 +118,7 @@ impl World {
         let Some(retention) = self.config.bounded.as_ref().map(|bounded| bounded.retention) else {
             return;
         };
-        let sabotage = self.sabotage();
+        let sabotage = self.injected_bug();
         let bounded_peers = live.iter().filter_map(|peer| self.nodes[*peer].bounded.as_ref());
         let updates = bounded_peers.map(|s| s.local_state());
         let mut updates: MemberUpdates = updates.collect();
@@ -129,25 +129,25 @@ impl World {
         }
         if let Some(state) = &mut self.nodes[node].bounded {
             let ids = updates.iter().map(|(replica, _)| replica.clone()).collect();
-            state.set_live(ids, self.now, retention);
+            state.set_live_replicas(ids, self.now, retention);
             state.merge_updates(updates);
         }
     }
 
     /// Applies the current membership state to the limiter, replication and escrow of `node`.
-    pub(crate) fn update_view(&mut self, node: usize) {
+    pub(crate) fn update_membership_view(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
-        let Some(state) = at.bounded.as_mut().filter(|_| at.alive) else {
+        let Some(state) = at.bounded.as_mut().filter(|_| at.is_alive) else {
             return;
         };
-        state.is_view_scheduled = false;
-        let (_, has_update) = state.update_view(&at.limiter, &mut at.replication, now);
+        state.is_view_update_scheduled = false;
+        let (_, has_update) = state.update_cluster_view(&at.limiter, &mut at.replication, now);
         if has_update {
             at.replication.handle_local_change(now);
-            self.broadcast_state(node);
+            self.broadcast_member_state(node);
             // The node's own changed state appears in the next view.
-            self.schedule_in(Duration::from_millis(1), Event::UpdateView { node });
+            self.schedule_in(Duration::from_millis(1), Event::UpdateMembershipView { node });
         }
     }
 
@@ -155,36 +155,36 @@ impl World {
     pub(crate) fn poll_escrow(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
-        let Some(state) = at.bounded.as_mut().filter(|_| at.alive) else {
+        let Some(state) = at.bounded.as_mut().filter(|_| at.is_alive) else {
             return;
         };
         let result = state.poll_escrow(&at.limiter, &mut at.replication, now);
         let departs = state.may_depart(&at.replication);
         if departs {
-            state.depart();
+            state.mark_departed();
         }
         let generation = at.replica.generation.0;
-        self.faults.inherited += result.handoffs as u64;
+        self.faults.inherited += result.received_handoff_count as u64;
         if departs {
             self.faults.departed += 1;
-            self.schedule_in(LEAVE_LINGER, Event::NodeDeparted { node, generation });
+            self.schedule_in(LEAVE_LINGER, Event::StopAfterHandoff { node, generation });
         }
-        if result.has_update || departs {
-            self.broadcast_state(node);
+        if result.has_records_to_publish || departs {
+            self.broadcast_member_state(node);
         }
     }
 
     /// Makes a leaving node depart without acknowledgements, because its timeout has expired.
     pub(crate) fn time_out_leave(&mut self, node: usize, generation: u64) {
         let at = &mut self.nodes[node];
-        let is_same = at.replica.generation.0 == generation && at.alive;
+        let is_same = at.replica.generation.0 == generation && at.is_alive;
         let Some(state) = at.bounded.as_mut().filter(|_| is_same) else {
             return;
         };
         if state.leave_stage == LeaveStage::Leaving {
-            state.depart();
-            self.broadcast_state(node);
-            self.schedule_in(LEAVE_LINGER, Event::NodeDeparted { node, generation });
+            state.mark_departed();
+            self.broadcast_member_state(node);
+            self.schedule_in(LEAVE_LINGER, Event::StopAfterHandoff { node, generation });
         }
     }
 }

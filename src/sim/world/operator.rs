@@ -23,7 +23,7 @@ impl World {
         };
         let id = self.nodes[node].replica.node.clone();
         let now = self.nodes[other].now(self.now).wall;
-        if self.nodes[node].alive {
+        if self.nodes[node].is_alive {
             return false;
         }
         let Some(state) = &mut self.nodes[other].bounded else {
@@ -47,7 +47,7 @@ impl World {
                 let _ = state.escrow.forget(&node, now);
             }
         }
-        self.flush_and_check(at, &[])
+        self.gossip_and_check_rows(at, &[])
     }
 
     /// Switches the cluster's mode through `node`. Returns false if an earlier switch already set that mode. A mode that is
@@ -56,37 +56,38 @@ impl World {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
         let bounded = at.bounded.as_mut();
-        let Some(state) = bounded.filter(|s| s.mode().mode != mode || s.mode().version == 0) else {
+        let Some(state) = bounded.filter(|s| s.sync_mode().mode != mode || s.sync_mode().version == 0) else {
             return false;
         };
-        state.set_mode(mode, &at.limiter, now);
+        state.switch_sync_mode(mode, &at.limiter, now);
         at.replication.handle_local_change(now);
         if mode == SyncMode::Bounded {
             // Nodes that start after this command count as new.
-            self.bounded_switch_at = self.now;
-            self.limit_checker.record_bounded_switch(state.mode().from);
+            self.bounded_mode_switch_at = self.now;
+            self.limit_checker
+                .record_switch_to_bounded(state.sync_mode().from);
         } else {
-            self.limit_checker.record_unbounded_switch(now.wall);
+            self.limit_checker.record_switch_from_bounded(now.wall);
         }
         if self.rng.random_bool(0.5) {
             self.configured_mode = mode;
         }
-        self.broadcast_state(node);
-        self.update_view(node);
+        self.broadcast_member_state(node);
+        self.update_membership_view(node);
         self.flush(node);
         true
     }
 
     pub(crate) fn leave_gracefully(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
-        self.waits.abandon(node);
+        self.waits.abandon_node_requests(node);
         let at = &mut self.nodes[node];
         let generation = at.replica.generation.0;
         if let Some(state) = at.bounded.as_mut() {
-            state.leave(&mut at.replication, now);
+            state.start_leaving(&mut at.replication, now);
         }
         self.schedule_in(LEAVE_TIMEOUT, Event::LeaveTimeout { node, generation });
-        self.broadcast_state(node);
+        self.broadcast_member_state(node);
         self.flush(node);
     }
 

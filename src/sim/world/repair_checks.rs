@@ -16,7 +16,7 @@ impl World {
     ///
     /// # Errors
     /// Repairs continue, or a node still waits for counts.
-    pub(crate) fn check_repairs_end(&mut self) -> Result<(), Violation> {
+    pub(crate) fn check_repairs_terminate(&mut self) -> Result<(), Violation> {
         let deadline = self.now + REPAIR_TIMEOUT;
         let (mut sent, mut quiet_from) = (self.repairs_sent(), self.now);
         while self.now < quiet_from + QUIET_PERIOD || self.lagging_node().is_some() {

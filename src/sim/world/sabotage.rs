@@ -6,12 +6,12 @@ use weir_core::UnixMillis;
 use weir_core::bounded::{HandoffRecord, RosterRecord};
 use weir_core::gossip::codec::{Body, TransferKind, decode};
 
-use super::config::Sabotage;
+use super::config::InjectedBug;
 use super::state::World;
 use crate::cluster::bounded_node::MemberState;
 
 impl World {
-    pub(crate) fn sabotage(&self) -> Option<Sabotage> {
+    pub(crate) fn injected_bug(&self) -> Option<InjectedBug> {
         self.config.bounded.as_ref().and_then(|bounded| bounded.sabotage)
     }
 
@@ -40,7 +40,7 @@ impl World {
 }
 
 /// Alters a member's records according to `sabotage`.
-pub(crate) fn corrupt_state(member: &mut MemberState, sabotage: Sabotage) {
+pub(crate) fn corrupt_state(member: &mut MemberState, sabotage: InjectedBug) {
     let forged_roster = |change: fn(&mut RosterRecord), record: &RosterRecord| {
         let mut record = record.clone();
         change(&mut record);
@@ -48,15 +48,15 @@ pub(crate) fn corrupt_state(member: &mut MemberState, sabotage: Sabotage) {
     };
     let attributes = &mut member.attributes;
     match sabotage {
-        Sabotage::Undeducted => {}
-        Sabotage::Undated => {
+        InjectedBug::Undeducted => {}
+        InjectedBug::Undated => {
             let undate = |record: &mut RosterRecord| {
                 record.members.values_mut().for_each(|from| *from = UnixMillis(0));
             };
             let published_roster = attributes.roster.as_deref();
             attributes.roster = published_roster.map(|record| forged_roster(undate, record));
         }
-        Sabotage::Undeparted => {
+        InjectedBug::Undeparted => {
             let undepart = |record: &mut RosterRecord| {
                 let deadlines = record.departed.values_mut();
                 deadlines.for_each(|until| *until = UnixMillis(0));
@@ -65,7 +65,7 @@ pub(crate) fn corrupt_state(member: &mut MemberState, sabotage: Sabotage) {
             let published_roster = attributes.roster.as_deref();
             attributes.roster = published_roster.map(|record| forged_roster(undepart, record));
         }
-        Sabotage::Incomplete => {
+        InjectedBug::Incomplete => {
             attributes.estate = attributes.estate.as_deref().map(|record| {
                 let mut record: HandoffRecord = record.clone();
                 let transfers = record.will.iter_mut().flat_map(|will| &mut will.estate);

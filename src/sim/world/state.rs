@@ -11,14 +11,14 @@ use weir_core::gossip::Replication;
 use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode};
 
 use super::config::WorldConfig;
-use super::event::{Event, Mailbox};
+use super::event::{Event, MembershipMailbox};
 use crate::checks::bounded_limit::LimitChecker;
-use crate::checks::eviction::{TableChecker, TouchedRow};
+use crate::checks::eviction::{CounterTableChecker, TouchedRow};
 use crate::checks::oracle::{Oracle, Violation};
 use crate::checks::propagation::PropagationTracker;
 use crate::cluster::fault::FaultReport;
 use crate::cluster::network::Network;
-use crate::cluster::node::{ClockError, Node, NodeConfig, address};
+use crate::cluster::node::{ClockError, Node, NodeConfig, node_address};
 use crate::requests::waiting::RequestTracker;
 
 /// The number of trace lines retained for a failure report.
@@ -35,17 +35,17 @@ pub struct World {
     pub(crate) network: Network,
     pub(crate) faults: FaultReport,
     /// The times at which nodes stopped.
-    pub(super) stop_times: Vec<Duration>,
+    pub(super) node_stop_times: Vec<Duration>,
     trace: VecDeque<String>,
     /// The true admitted counts.
     pub oracle: Oracle,
-    pub(crate) table_checker: TableChecker,
+    pub(crate) table_checker: CounterTableChecker,
     pub(super) propagation: PropagationTracker,
     pub(crate) limit_checker: LimitChecker,
     pub(crate) waits: RequestTracker,
-    pub(crate) mailbox: Mailbox,
+    pub(crate) mailbox: MembershipMailbox,
     /// When the operator last switched to bounded mode.
-    pub(crate) bounded_switch_at: Duration,
+    pub(crate) bounded_mode_switch_at: Duration,
     /// The mode in the configuration of nodes that start from now on.
     pub(crate) configured_mode: SyncMode,
     /// The longest that requests wait for a lease.
@@ -64,15 +64,15 @@ impl World {
             events: BinaryHeap::new(),
             nodes: Vec::new(),
             faults: FaultReport::default(),
-            stop_times: Vec::new(),
+            node_stop_times: Vec::new(),
             trace: VecDeque::new(),
             oracle: Oracle::default(),
-            table_checker: TableChecker::default(),
+            table_checker: CounterTableChecker::default(),
             propagation: PropagationTracker::default(),
             limit_checker: LimitChecker::default(),
             waits: RequestTracker::default(),
-            mailbox: Mailbox::default(),
-            bounded_switch_at: Duration::MAX,
+            mailbox: MembershipMailbox::default(),
+            bounded_mode_switch_at: Duration::MAX,
             configured_mode: config.mode,
             lease_wait: Duration::ZERO,
             config,
@@ -109,9 +109,9 @@ impl World {
     }
 
     /// Returns the number of nodes that are running, or stopped within the last `since`.
-    pub(crate) fn count_recent_nodes(&self, since: Duration) -> usize {
-        let up = self.nodes.iter().filter(|node| node.alive).count();
-        let just_gone = self.stop_times.iter().filter(|at| **at + since > self.now);
+    pub(crate) fn count_recently_alive_nodes(&self, since: Duration) -> usize {
+        let up = self.nodes.iter().filter(|node| node.is_alive).count();
+        let just_gone = self.node_stop_times.iter().filter(|at| **at + since > self.now);
         up + just_gone.count()
     }
 
@@ -131,7 +131,7 @@ impl World {
     #[must_use]
     pub fn faults(&self) -> FaultReport {
         let traffic = self.network.traffic;
-        let (evicted, refused) = self.nodes.iter().map(Node::dropped_row_counts).fold(
+        let (evicted, refused) = self.nodes.iter().map(Node::evicted_and_rejected_rows).fold(
             (self.faults.evicted, self.faults.refused),
             |(evicted, refused), of| (evicted + of.0, refused + of.1),
         );
@@ -170,19 +170,19 @@ impl World {
     /// Tracks the current count of `row` on `node` until every live node knows of it. Does nothing if enough samples are
     /// already tracked.
     pub fn follow(&mut self, node: usize, row: RowKey) {
-        self.propagation.track(&self.nodes, node, row, self.now);
+        self.propagation.track_admission(&self.nodes, node, row, self.now);
     }
 
     /// Returns whether a count tracked by [`World::follow`] has yet to reach a node.
     #[must_use]
     pub fn is_following(&self) -> bool {
-        self.propagation.has_pending()
+        self.propagation.has_pending_samples()
     }
 
     /// Returns the time that each tracked count took to reach all nodes, or its age if it is still pending.
     #[must_use]
     pub fn convergence_times(&self) -> Vec<Duration> {
-        self.propagation.all_latencies(self.now)
+        self.propagation.latencies_including_pending(self.now)
     }
 
     /// The last lines of the trace.
@@ -230,7 +230,7 @@ impl World {
             let now = self.nodes[node].now(self.now);
             self.nodes[node].replication.handle_local_change(now);
         }
-        self.flush_and_check(node, &touched)?;
+        self.gossip_and_check_rows(node, &touched)?;
         Ok(decision)
     }
 
@@ -272,11 +272,11 @@ impl World {
         }
         self.add_trace(|| format!("n{node} resets key {:x}", key.0 & 0xffff));
         self.nodes[node].replication.handle_local_change(now);
-        self.flush_and_check(node, &touched)
+        self.gossip_and_check_rows(node, &touched)
     }
 
     /// Delivers `frame` to every live node now. Disables the per-event checks, which would report its counts as false.
-    pub(crate) fn replay(&mut self, frame: &[u8]) {
+    pub(crate) fn deliver_to_all_nodes(&mut self, frame: &[u8]) {
         self.config.judge = false;
         for node in self.alive() {
             let now = self.nodes[node].now(self.now);
@@ -296,7 +296,7 @@ impl World {
 
     pub(super) fn is_alive(&self, node: usize) -> bool {
         let node = self.nodes.get(node);
-        node.is_some_and(|node| node.alive && !node.is_hostile)
+        node.is_some_and(|node| node.is_alive && !node.is_hostile)
     }
 
     pub(super) fn node_config(&self) -> NodeConfig {
@@ -307,7 +307,7 @@ impl World {
             send_thresholds: self.config.significance,
             max_keys: self.config.max_keys,
             replication: self.config.replication.clone(),
-            wall_start: self.config.starts_at,
+            wall_clock_origin: self.config.starts_at,
         }
     }
 
@@ -326,11 +326,11 @@ impl World {
     }
 
     /// Schedules a membership update on every live node, each after its own detection delay.
-    pub(crate) fn schedule_detection(&mut self) {
+    pub(crate) fn schedule_membership_detection(&mut self) {
         let (least, most) = self.config.detection;
         for node in self.alive() {
             let delay = self.rng.random_range(least..=most);
-            self.schedule_in(delay, Event::DetectMembers { node });
+            self.schedule_in(delay, Event::DetectMembershipChange { node });
         }
     }
 
@@ -344,16 +344,16 @@ impl World {
             cpu.is_some_and(|cpu| cpu.is_declared_dead(self.now))
         };
         let live: Vec<_> = (0..self.nodes.len())
-            .filter(|peer| self.nodes[*peer].alive && !seems_dead(&self.nodes[*peer]))
+            .filter(|peer| self.nodes[*peer].is_alive && !seems_dead(&self.nodes[*peer]))
             .filter(|peer| *peer != node && !self.network.is_cut(*peer, node))
             .collect();
         if self.config.bounded.is_some() {
             self.add_trace(|| format!("n{node} sees {live:?}"));
             self.set_live_peers(node, &live);
-            self.update_view(node);
+            self.update_membership_view(node);
             return self.flush(node);
         }
-        let member = |peer: usize| (self.nodes[peer].replica.clone(), address(peer));
+        let member = |peer: usize| (self.nodes[peer].replica.clone(), node_address(peer));
         let live: Vec<_> = live.into_iter().map(member).collect();
         self.add_trace(|| format!("n{node} sees {live:?}"));
         let now = self.nodes[node].now(self.now);

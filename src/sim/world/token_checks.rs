@@ -25,7 +25,7 @@ impl World {
         let granted: u64 = granted.sum();
         let consumed = admitted + granted;
         let came_back = self.has_window_ended(node, row) && view.own > consumed && view.rights() == 0;
-        if view.own != consumed && !came_back && self.sabotage().is_none() {
+        if view.own != consumed && !came_back && self.injected_bug().is_none() {
             return Err(self.violation(format!(
                 "n{node} admitted {admitted} and granted {granted} of {row:?}, and consumed {}",
                 view.own
@@ -35,8 +35,8 @@ impl World {
     }
 
     /// Checks that the hits admitted for `row`, plus the tokens left on all nodes, are within the limit.
-    pub(crate) fn check_tokens(&self, row: &RowKey, limit: u64) -> Result<(), Violation> {
-        let Some(spent) = self.limit_checker.bounded_hits(row) else {
+    pub(crate) fn check_tokens_within_limit(&self, row: &RowKey, limit: u64) -> Result<(), Violation> {
+        let Some(spent) = self.limit_checker.bounded_mode_hits(row) else {
             return Ok(());
         };
         let serving_nodes = self.serving().into_iter();
@@ -63,7 +63,7 @@ impl World {
                 .and_then(|found| counters.view(found));
             if let Some(limit) = view.and_then(|view| view.limit) {
                 self.check_consumed_tokens(node, &transfer.key)?;
-                self.check_tokens(&transfer.key, limit)?;
+                self.check_tokens_within_limit(&transfer.key, limit)?;
             }
         }
         Ok(())

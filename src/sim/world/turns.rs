@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::event::Event;
 use super::state::World;
-use crate::checks::trace::describe;
-use crate::cluster::cpu::OVERHEAD_BYTES;
+use crate::checks::trace::describe_frame;
+use crate::cluster::cpu::DATAGRAM_OVERHEAD_BYTES;
 
 const DATAGRAMS_PER_POLL_MAX: usize = 64;
 /// The CPU time of a full iteration on a real node.
@@ -33,24 +33,25 @@ impl World {
 
     pub(crate) fn poll_gossip(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
-        let Some(mut cpu) = self.nodes[node].cpu.take().filter(|_| self.nodes[node].alive) else {
+        let Some(mut cpu) = self.nodes[node].cpu.take().filter(|_| self.nodes[node].is_alive) else {
             return;
         };
         let mut cost = Duration::ZERO;
-        let skips_socket = self.now >= cpu.stall.end && std::mem::take(&mut cpu.runs_timers_first);
+        let skips_socket =
+            self.now >= cpu.stall_interval.end && std::mem::take(&mut cpu.runs_timers_before_socket);
         for _ in 0..DATAGRAMS_PER_POLL_MAX {
             let may_read = !skips_socket && cost < POLL_TIME_MAX;
-            let Some((frame, arrived_at)) = cpu.socket.pop_front_if(|_| may_read) else {
+            let Some((frame, arrived_at)) = cpu.unread_datagrams.pop_front_if(|_| may_read) else {
                 break;
             };
-            cpu.socket_bytes -= frame.len() + OVERHEAD_BYTES;
-            cost += cpu.cost(1, frame.len(), arrived_at);
+            cpu.unread_bytes -= frame.len() + DATAGRAM_OVERHEAD_BYTES;
+            cost += cpu.processing_time(1, frame.len(), arrived_at);
             let handled = self.nodes[node].replication.handle_datagram(&frame, now);
             debug_assert!(handled.is_ok());
-            self.add_trace(|| format!("n{node} <- {}", describe(&frame)));
+            self.add_trace(|| format!("n{node} <- {}", describe_frame(&frame)));
         }
         let replication = &mut self.nodes[node].replication;
-        let has_backlog = !cpu.socket.is_empty();
+        let has_backlog = !cpu.unread_datagrams.is_empty();
         replication.handle_turn(!has_backlog || skips_socket, now);
         if std::mem::take(&mut cpu.is_woken) {
             replication.handle_local_change(now);
@@ -59,9 +60,9 @@ impl World {
             replication.handle_timeout(now);
         }
         let sent = self.network.traffic.sent;
-        self.transmit_all(node);
+        self.transmit_outbox(node);
         let sent_datagrams = usize::try_from(self.network.traffic.sent - sent).unwrap_or(0);
-        cost += cpu.cost(sent_datagrams, 0, self.now);
+        cost += cpu.processing_time(sent_datagrams, 0, self.now);
         (cpu.busy_until, cpu.next_poll_at) = (cpu.finish_time(self.now, cost), None);
         self.nodes[node].cpu = Some(cpu);
         if has_backlog {

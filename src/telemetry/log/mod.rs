@@ -43,14 +43,14 @@ pub fn debug_enabled() -> bool {
 
 /// Runs `log` if debug events are enabled, keeping its code out of the caller.
 #[inline]
-pub fn if_debug(log: impl FnOnce()) {
+pub fn run_if_debug_enabled(log: impl FnOnce()) {
     #[cold]
     #[inline(never)]
-    fn out_of_line(log: impl FnOnce()) {
+    fn call_out_of_line(log: impl FnOnce()) {
         log();
     }
     if debug_enabled() {
-        out_of_line(log);
+        call_out_of_line(log);
     }
 }
 
@@ -70,8 +70,8 @@ macro_rules! __log {
     ($level:ident, $($event:tt)+) => {
         ::tracing::event!(
             target: {
-                const MODULE: &str = $crate::log::target::released_module(::core::module_path!());
-                const BYTES: [u8; MODULE.len() + 6] = $crate::log::target::prefixed(MODULE);
+                const MODULE: &str = $crate::log::target::stable_module_path(::core::module_path!());
+                const BYTES: [u8; MODULE.len() + 6] = $crate::log::target::with_weir_prefix(MODULE);
                 const TARGET: &str = match ::core::str::from_utf8(&BYTES) {
                     Ok(target) => target,
                     Err(_) => MODULE,

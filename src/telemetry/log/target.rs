@@ -82,7 +82,7 @@ const MOVED_MODULES: &[(&str, &str)] = &[
 
 /// Returns the module path to use in the log target of `module`: its original path, without the prefix `weir_`.
 #[must_use]
-pub const fn released_module(module: &'static str) -> &'static str {
+pub const fn stable_module_path(module: &'static str) -> &'static str {
     let (_, module) = module.split_at("weir_".len());
     let mut index = 0;
     while index < MOVED_MODULES.len() {
@@ -97,7 +97,7 @@ pub const fn released_module(module: &'static str) -> &'static str {
 
 /// Returns the bytes of `weir::` and `module`. `N` is their total length.
 #[must_use]
-pub const fn prefixed<const N: usize>(module: &str) -> [u8; N] {
+pub const fn with_weir_prefix<const N: usize>(module: &str) -> [u8; N] {
     let mut bytes = [0; N];
     let (prefix, rest) = bytes.split_at_mut("weir::".len());
     prefix.copy_from_slice(b"weir::");
@@ -109,15 +109,18 @@ pub const fn prefixed<const N: usize>(module: &str) -> [u8; N] {
 mod tests {
     use std::path::Path;
 
-    use super::{MOVED_MODULES, prefixed, released_module};
+    use super::{MOVED_MODULES, stable_module_path, with_weir_prefix};
 
     #[test]
     fn a_target_names_the_module_of_the_released_library() {
         assert_eq!(
-            &prefixed(released_module("weir_cluster::a_b")),
+            &with_weir_prefix(stable_module_path("weir_cluster::a_b")),
             b"weir::cluster::a_b"
         );
-        assert_eq!(&prefixed(released_module("weir_admin::server")), b"weir::admin");
+        assert_eq!(
+            &with_weir_prefix(stable_module_path("weir_admin::server")),
+            b"weir::admin"
+        );
     }
 
     #[test]

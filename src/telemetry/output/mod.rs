@@ -1,6 +1,6 @@
 //! Writes lines from a dedicated thread, so that no other thread waits for a disk or a pipe.
 //!
-//! The log, the access log and standard output each have an [`Output`]. If its destination stalls or fails, lines are dropped and
+//! The log, the access log and standard output each have an [`QueuedOutput`]. If its destination stalls or fails, lines are dropped and
 //! counted, and a warning gives their number once it has recovered.
 
 #[cfg(test)]
@@ -25,22 +25,22 @@ pub const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 pub const BRIEF_FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The output of the log. It is global, like the subscriber that writes to it.
-static LOG_OUTPUT: OnceLock<Output> = OnceLock::new();
+static LOG_OUTPUT: OnceLock<QueuedOutput> = OnceLock::new();
 
 /// A bounded queue of lines, with the thread that writes them. Dropping it does not block, and queued lines are still written.
-pub struct Output {
+pub struct QueuedOutput {
     sender: Sender<Vec<u8>>,
-    lines_max: usize,
+    queued_lines_max: usize,
     state: Arc<SharedState>,
 }
 
-/// The settings of an [`Output`].
+/// The settings of an [`QueuedOutput`].
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
+pub struct OutputOptions {
     /// The output's name in warnings, such as `the access log`.
     pub name: &'static str,
     /// The capacity of the queue.
-    pub lines_max: usize,
+    pub queued_lines_max: usize,
     /// The pause once the queue is empty. Lines that arrive meanwhile do not wake the thread, and share a system call.
     pub idle_pause: Duration,
 }
@@ -55,34 +55,34 @@ struct SharedState {
     is_stalled: AtomicBool,
 }
 
-impl Options {
+impl OutputOptions {
     /// Returns the defaults for the output `name`.
     #[must_use]
     pub const fn new(name: &'static str) -> Self {
         Self {
             name,
             // Some tens of megabytes at most, and seconds of traffic on a busy node.
-            lines_max: 65_536,
+            queued_lines_max: 65_536,
             idle_pause: Duration::ZERO,
         }
     }
 }
 
-impl Output {
+impl QueuedOutput {
     /// Starts writing to `destination`, which must not buffer.
     ///
     /// # Errors
     /// The thread cannot be started.
-    pub fn start(options: Options, destination: impl Write + Send + 'static) -> io::Result<Self> {
-        Self::start_reopening(options, destination, || None)
+    pub fn start(options: OutputOptions, destination: impl Write + Send + 'static) -> io::Result<Self> {
+        Self::start_reopenable(options, destination, || None)
     }
 
-    /// Like [`Output::start`]. After [`Output::reopen`], the thread replaces the destination with any result of `open`.
+    /// Like [`QueuedOutput::start`]. After [`QueuedOutput::reopen`], the thread replaces the destination with any result of `open`.
     ///
     /// # Errors
     /// The thread cannot be started.
-    pub fn start_reopening<W: Write + Send + 'static>(
-        options: Options,
+    pub fn start_reopenable<W: Write + Send + 'static>(
+        options: OutputOptions,
         destination: W,
         open: impl Fn() -> Option<io::Result<W>> + Send + 'static,
     ) -> io::Result<Self> {
@@ -92,7 +92,7 @@ impl Output {
         builder.spawn(move || writer.run(&receiver))?;
         Ok(Self {
             sender,
-            lines_max: options.lines_max,
+            queued_lines_max: options.queued_lines_max,
             state,
         })
     }
@@ -134,7 +134,7 @@ impl Output {
     }
 
     fn enqueue(&self, line: Vec<u8>) -> bool {
-        let has_room = self.state.queued_lines.fetch_add(1, SeqCst) < self.lines_max;
+        let has_room = self.state.queued_lines.fetch_add(1, SeqCst) < self.queued_lines_max;
         let is_queued = has_room && self.sender.send(line).is_ok();
         if !is_queued {
             self.state.queued_lines.fetch_sub(1, SeqCst);
@@ -144,7 +144,7 @@ impl Output {
 }
 
 /// Each write is one line.
-impl Write for &Output {
+impl Write for &QueuedOutput {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.send(line.to_vec());
         Ok(line.len())
@@ -159,25 +159,25 @@ impl Write for &Output {
 ///
 /// # Errors
 /// The thread cannot be started.
-pub fn start_log() -> io::Result<&'static Output> {
-    if let Some(log) = log() {
+pub fn start_log_output() -> io::Result<&'static QueuedOutput> {
+    if let Some(log) = log_output() {
         return Ok(log);
     }
-    let output = Output::start(Options::new("the log"), io::stderr())?;
+    let output = QueuedOutput::start(OutputOptions::new("the log"), io::stderr())?;
     Ok(LOG_OUTPUT.get_or_init(|| output))
 }
 
 /// Returns the output of the log, if it has been started.
 #[must_use]
-pub fn log() -> Option<&'static Output> {
+pub fn log_output() -> Option<&'static QueuedOutput> {
     LOG_OUTPUT.get()
 }
 
-/// Returns standard output without the buffer of [`io::stdout`], which the runtime flushes at exit.
+/// Returns standard output without the buffer of [`io::duplicate_stdout`], which the runtime flushes at exit.
 ///
 /// # Errors
 /// The process has no free file descriptor.
-pub fn stdout() -> io::Result<File> {
+pub fn duplicate_stdout() -> io::Result<File> {
     Ok(io::stdout().as_fd().try_clone_to_owned()?.into())
 }
 
@@ -187,10 +187,10 @@ pub fn stdout() -> io::Result<File> {
 /// # Errors
 /// The process has no free file descriptor or thread.
 pub fn print(lines: String) -> io::Result<()> {
-    if let Some(log) = log() {
+    if let Some(log) = log_output() {
         log.flush(BRIEF_FLUSH_TIMEOUT);
     }
-    let output = Output::start(Options::new("standard output"), stdout()?)?;
+    let output = QueuedOutput::start(OutputOptions::new("standard output"), duplicate_stdout()?)?;
     output.send(lines.into_bytes());
     output.flush(BRIEF_FLUSH_TIMEOUT);
     Ok(())

@@ -7,7 +7,7 @@ use std::sync::mpsc::Receiver;
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::{Options, SharedState};
+use super::{OutputOptions, SharedState};
 use crate::log::{error, warn};
 
 /// Whole lines are written together up to this size, for which a write to a pipe is atomic (`PIPE_BUF`, pipe(7)).
@@ -19,25 +19,30 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
 type Reopen<W> = Box<dyn Fn() -> Option<io::Result<W>> + Send>;
 
 pub(super) struct Writer<W> {
-    options: Options,
+    options: OutputOptions,
     destination: W,
     open: Reopen<W>,
     state: Arc<SharedState>,
     /// The number of dropped lines that warnings have already reported.
-    reported_drops: u64,
+    reported_dropped_lines: u64,
     is_failing: bool,
     /// Whether the last successful write ended in the middle of a line.
     is_mid_line: bool,
 }
 
 impl<W: Write> Writer<W> {
-    pub(super) fn new(options: Options, destination: W, open: Reopen<W>, state: Arc<SharedState>) -> Self {
+    pub(super) fn new(
+        options: OutputOptions,
+        destination: W,
+        open: Reopen<W>,
+        state: Arc<SharedState>,
+    ) -> Self {
         Self {
             options,
             destination,
             open,
             state,
-            reported_drops: 0,
+            reported_dropped_lines: 0,
             is_failing: false,
             is_mid_line: false,
         }
@@ -60,7 +65,7 @@ impl<W: Write> Writer<W> {
             next = next.or_else(|| lines.try_recv().ok());
             // A warning about the log needs room in this queue, and a flush must wait for it.
             if next.is_none() {
-                self.report_dropped();
+                self.report_dropped_lines();
             }
             self.state.is_stalled.store(false, SeqCst);
             self.state.queued_lines.fetch_sub(count, SeqCst);
@@ -127,14 +132,14 @@ impl<W: Write> Writer<W> {
         }
     }
 
-    fn report_dropped(&mut self) {
+    fn report_dropped_lines(&mut self) {
         let dropped = self.state.dropped_lines.load(Relaxed);
-        if dropped > self.reported_drops && !self.is_failing {
+        if dropped > self.reported_dropped_lines && !self.is_failing {
             warn!(
-                lines = dropped - self.reported_drops,
+                lines = dropped - self.reported_dropped_lines,
                 "dropped lines of {}", self.options.name
             );
-            self.reported_drops = dropped;
+            self.reported_dropped_lines = dropped;
         }
     }
 }

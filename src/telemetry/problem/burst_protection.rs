@@ -8,7 +8,7 @@ use weir_rules::{LinkHealth, LinkState};
 use super::finding::{Finding, Urgency};
 
 /// The minimum lease wait, in round trips. A lease takes up to two, and the rest is a margin.
-const ROUND_TRIPS_PER_WAIT: f64 = 2.5;
+const LEASE_WAIT_ROUND_TRIPS_MIN: f64 = 2.5;
 
 /// Why a burst can exceed a limit in gossip mode.
 // This enum is public API, so further reasons are variants of `Problem`.
@@ -46,7 +46,7 @@ impl Degradation {
         wait: Duration,
         service_wait: Option<Duration>,
     ) -> Option<Self> {
-        let needed = round_trip.mul_f64(ROUND_TRIPS_PER_WAIT);
+        let needed = round_trip.mul_f64(LEASE_WAIT_ROUND_TRIPS_MIN);
         match state {
             LinkState::Unreachable => Some(Self::Unreachable),
             LinkState::DropsLargeDatagrams => Some(Self::LargeDatagramsDropped),

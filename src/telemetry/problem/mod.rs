@@ -12,9 +12,9 @@
 //! # Adding a problem
 //! 1. Add a variant and its row to `table.rs`, and the code to `docs/runbook.md`.
 //! 2. Raise it in one of these ways:
-//!    - Return it from `Monitor::detect` in `weir-node` if the limiter or the cluster shows it, or from `src/gateway/problems.rs` if
+//!    - Return it from `Monitor::detect_problems` in `weir-node` if the limiter or the cluster shows it, or from `src/gateway/problems.rs` if
 //!      another part of the gateway does. Both are polled every second. On the request path, only increment a counter, and
-//!      pass the total to [`Problems::track`] there.
+//!      pass the total to [`Problems::raise_if_increased`] there.
 //!    - Call [`Problems::set`] or [`Problems::raise_event`] where it occurs. The proxy has `ProxyMetrics::problems`, and the gateway
 //!      `Monitor::problem_set`.
 

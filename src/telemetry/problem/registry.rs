@@ -16,7 +16,7 @@ pub const EVENT_TTL: Duration = Duration::from_secs(300);
 /// Changed details are logged at most this often for each code, because some change every second.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A set of problems. Every method takes a lock, so the request path uses counters and [`Problems::track`] instead.
+/// A set of problems. Every method takes a lock, so the request path uses counters and [`Problems::raise_if_increased`] instead.
 #[derive(Debug, Default)]
 pub struct Problems(Mutex<Registry>);
 
@@ -24,7 +24,7 @@ pub struct Problems(Mutex<Registry>);
 struct Registry {
     by_code: BTreeMap<&'static str, CodeEntry>,
     /// The last value of each tracked total.
-    last_totals: BTreeMap<&'static str, u64>,
+    last_counter_by_code: BTreeMap<&'static str, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -37,10 +37,11 @@ struct CodeEntry {
 
 impl Problems {
     /// Raises or clears a persistent problem. It replaces any problem with the same code.
-    pub fn set(&self, problem: Problem, is_active: bool) {
+    pub fn set_active(&self, problem: Problem, is_active: bool) {
         let code = problem.code();
         let problems = is_active.then_some(problem).into_iter().collect();
-        self.lock().update(code, problems, None, wall_clock());
+        self.lock()
+            .set_problems_for_code(code, problems, None, wall_clock());
     }
 
     /// Raises a problem that expires after [`EVENT_TTL`]. It replaces any problem with the same code.
@@ -49,19 +50,19 @@ impl Problems {
     }
 
     /// Raises `problem` for [`EVENT_TTL`] if the counter `total` has increased since the last call.
-    pub fn track(&self, problem: Problem, total: u64) {
-        self.lock().track(problem, total, wall_clock());
+    pub fn raise_if_increased(&self, problem: Problem, total: u64) {
+        self.lock().raise_if_increased(problem, total, wall_clock());
     }
 
     /// Replaces all problems.
-    pub fn replace(&self, problems: Vec<Problem>) {
+    pub fn replace_all(&self, problems: Vec<Problem>) {
         let (mut state, now) = (self.lock(), wall_clock());
         let mut by_code: BTreeMap<_, Vec<_>> = state.by_code.keys().map(|code| (*code, Vec::new())).collect();
         for problem in problems {
             by_code.entry(problem.code()).or_default().push(problem);
         }
         for (code, problems) in by_code {
-            state.update(code, problems, None, now);
+            state.set_problems_for_code(code, problems, None, now);
         }
     }
 
@@ -78,11 +79,11 @@ impl Problems {
 
 impl Registry {
     fn raise_event(&mut self, problem: Problem, now: UnixMillis) {
-        self.update(problem.code(), vec![problem], Some(now.plus(EVENT_TTL)), now);
+        self.set_problems_for_code(problem.code(), vec![problem], Some(now.plus(EVENT_TTL)), now);
     }
 
-    fn track(&mut self, problem: Problem, total: u64, now: UnixMillis) {
-        let previous = self.last_totals.entry(problem.code()).or_default();
+    fn raise_if_increased(&mut self, problem: Problem, total: u64, now: UnixMillis) {
+        let previous = self.last_counter_by_code.entry(problem.code()).or_default();
         if total > *previous {
             *previous = total;
             self.raise_event(problem, now);
@@ -98,7 +99,7 @@ impl Registry {
         entries.flat_map(|entry| entry.problems.clone()).collect()
     }
 
-    fn update(
+    fn set_problems_for_code(
         &mut self,
         code: &'static str,
         problems: Vec<Problem>,
@@ -116,14 +117,14 @@ impl Registry {
             && (entry.logged_problems.is_empty() || now.since(entry.logged_at) >= LOG_INTERVAL)
         {
             let is_new = |problem: &&Problem| !entry.logged_problems.contains(problem);
-            problems.iter().filter(is_new).for_each(log);
+            problems.iter().filter(is_new).for_each(log_problem);
             (entry.logged_problems, entry.logged_at) = (problems.clone(), now);
         }
         (entry.problems, entry.expires_at) = (problems, expires_at);
     }
 }
 
-fn log(problem: &Problem) {
+fn log_problem(problem: &Problem) {
     let finding = problem.finding("this node");
     // Details can come from files and peers, so they are a field, which the subscriber escapes.
     let (code, detail, remedy) = (finding.code, finding.problem, finding.remedy);
@@ -164,7 +165,7 @@ mod tests {
         ];
         for (second, total, is_reported) in timeline {
             let now = UnixMillis(second * 1000);
-            state.track(Problem::BansDropped, total, now);
+            state.raise_if_increased(Problem::BansDropped, total, now);
             assert_eq!(
                 state.current(now) == [Problem::BansDropped],
                 is_reported,
@@ -176,13 +177,13 @@ mod tests {
     #[test]
     fn a_condition_lasts_until_it_is_cleared_or_replaced() {
         let problems = Problems::default();
-        problems.set(upstream_problem("a"), true);
-        problems.set(upstream_problem("b"), true);
-        problems.set(Problem::Alone, true);
+        problems.set_active(upstream_problem("a"), true);
+        problems.set_active(upstream_problem("b"), true);
+        problems.set_active(Problem::Alone, true);
         assert_eq!(problems.current(), [Problem::Alone, upstream_problem("b")]);
-        problems.set(upstream_problem(""), false);
+        problems.set_active(upstream_problem(""), false);
         assert_eq!(problems.current(), [Problem::Alone]);
-        problems.replace(vec![upstream_problem("c"), upstream_problem("d")]);
+        problems.replace_all(vec![upstream_problem("c"), upstream_problem("d")]);
         assert_eq!(problems.current(), [upstream_problem("c"), upstream_problem("d")]);
     }
 
@@ -190,7 +191,7 @@ mod tests {
     fn changed_details_are_logged_once_a_minute() {
         let mut state = Registry::default();
         for (second, name, logged) in [(0, "a", "a"), (59, "b", "a"), (60, "b", "b"), (61, "c", "b")] {
-            state.update(
+            state.set_problems_for_code(
                 "code",
                 vec![upstream_problem(name)],
                 None,

@@ -16,7 +16,7 @@ use x509_cert::der::{Decode as _, Encode as _};
 use crate::x509_fields::CertFields;
 use crate::*;
 
-const P256: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
+const P256_KEY_OPTION: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
 const SAN_OPTION: &str = "-addext subjectAltName=DNS:app.test";
 const LEAF_OPTION: &str = "-addext basicConstraints=CA:FALSE";
 
@@ -41,7 +41,14 @@ fn openssl_req(name: &str, options: &str, issuer: Option<&CertAndKey>) -> CertAn
         &format!("/CN={name}"),
     ]);
     command
-        .args(if options.contains("-newkey") { "" } else { P256 }.split_whitespace())
+        .args(
+            if options.contains("-newkey") {
+                ""
+            } else {
+                P256_KEY_OPTION
+            }
+            .split_whitespace(),
+        )
         .args(options.split_whitespace());
     if let Some(issuer) = issuer {
         std::fs::write(directory.path().join("ca"), &issuer.pem).unwrap();
@@ -70,7 +77,7 @@ fn version_1_cert(name: &str, issuer: Option<&CertAndKey>) -> CertAndKey {
         .to_vec()
         .to_der()
         .unwrap();
-    let signer = identity(issuer.unwrap_or(&issued))
+    let signer = to_certified_key(issuer.unwrap_or(&issued))
         .key
         .choose_scheme(&[rustls::SignatureScheme::ECDSA_NISTP256_SHA256]);
     let signature = BitStringRef::from_bytes(&signer.unwrap().sign(&content).unwrap())
@@ -84,7 +91,7 @@ fn version_1_cert(name: &str, issuer: Option<&CertAndKey>) -> CertAndKey {
     ];
     issued.cert = parts.to_der().unwrap().into();
     assert_eq!(
-        crate::public_key::parse(&issued.cert)
+        crate::public_key::parse_certificate(&issued.cert)
             .unwrap()
             .tbs_certificate()
             .version(),
@@ -93,12 +100,12 @@ fn version_1_cert(name: &str, issuer: Option<&CertAndKey>) -> CertAndKey {
     issued
 }
 
-fn identity(issued: &CertAndKey) -> Arc<CertifiedKey> {
+fn to_certified_key(issued: &CertAndKey) -> Arc<CertifiedKey> {
     certified_key(vec![issued.cert.clone()], issued.key.clone_key()).unwrap()
 }
 
 /// Returns the outcome of a handshake for `app.test`, which must be the same in TLS 1.2 and 1.3.
-fn handshake(
+fn handshake_outcome(
     server: &Arc<CertifiedKey>,
     verifier: ServerVerifier,
     client: Option<(Arc<CertifiedKey>, &CertAndKey)>,
@@ -124,14 +131,14 @@ fn handshake(
             ),
         };
         let far = far.with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(server))));
-        connect(near, far).map_or_else(|error| explain(&error), |_| "ok".to_owned())
+        run_handshake(near, far).map_or_else(|error| explain(&error), |_| "ok".to_owned())
     });
     assert_eq!(old, new);
     new
 }
 
 /// Runs a handshake, and returns one of its ends.
-fn connect(client: ClientConfig, server: ServerConfig) -> Result<Connection, rustls::Error> {
+fn run_handshake(client: ClientConfig, server: ServerConfig) -> Result<Connection, rustls::Error> {
     let mut from: Connection = ClientConnection::new(client.into(), "app.test".try_into().unwrap())?.into();
     let mut to: Connection = ServerConnection::new(server.into())?.into();
     while from.is_handshaking() || to.is_handshaking() {
@@ -183,7 +190,7 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
             .unwrap()
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&key))));
-        let connection = connect(client.with_no_client_auth(), server).unwrap();
+        let connection = run_handshake(client.with_no_client_auth(), server).unwrap();
         assert_eq!(
             connection.negotiated_key_exchange_group().unwrap().name(),
             expected
@@ -271,9 +278,9 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
         ),
     ];
     for (index, (issued, ca, as_server, as_client)) in cases.iter().enumerate() {
-        let (key, ca) = (identity(issued), ca.unwrap_or(issued));
-        let server = handshake(&key, verifier_for(ca), None);
-        let client = handshake(&key, ServerVerifier::insecure(), Some((Arc::clone(&key), ca)));
+        let (key, ca) = (to_certified_key(issued), ca.unwrap_or(issued));
+        let server = handshake_outcome(&key, verifier_for(ca), None);
+        let client = handshake_outcome(&key, ServerVerifier::insecure(), Some((Arc::clone(&key), ca)));
         for (found, expected) in [(server, as_server), (client, as_client)] {
             assert!(
                 found.contains(expected) && (found == "ok") == (*expected == "ok"),
@@ -287,14 +294,17 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
 fn a_peer_with_a_version_1_certificate_must_have_its_key() {
     let (issued, other) = (
         version_1_cert("app.test", None),
-        identity(&openssl_req("other", "", None)),
+        to_certified_key(&openssl_req("other", "", None)),
     );
     let stolen = Arc::new(CertifiedKey::new(
         vec![issued.cert.clone()],
         Arc::clone(&other.key),
     ));
-    assert!(handshake(&stolen, ServerVerifier::insecure(), None).contains("BadSignature"));
-    assert!(handshake(&other, ServerVerifier::insecure(), Some((stolen, &issued))).contains("BadSignature"));
+    assert!(handshake_outcome(&stolen, ServerVerifier::insecure(), None).contains("BadSignature"));
+    assert!(
+        handshake_outcome(&other, ServerVerifier::insecure(), Some((stolen, &issued)))
+            .contains("BadSignature")
+    );
     let mismatch = certified_key(other.cert.clone(), issued.key).unwrap_err();
     assert_eq!(explain(&mismatch), "the key belongs to another certificate");
 }
@@ -302,7 +312,7 @@ fn a_peer_with_a_version_1_certificate_must_have_its_key() {
 #[test]
 fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file() {
     let issued = openssl_req("app.test", SAN_OPTION, None);
-    let validity = *crate::public_key::parse(&issued.cert)
+    let validity = *crate::public_key::parse_certificate(&issued.cert)
         .unwrap()
         .tbs_certificate()
         .validity();
@@ -335,13 +345,13 @@ fn a_pinned_certificate_issues_no_other() {
         openssl_req("paid", "", Some(&pinned)),
         version_1_cert("paid", Some(&pinned)),
     ] {
-        let key = identity(&issued);
-        let client = handshake(
+        let key = to_certified_key(&issued);
+        let client = handshake_outcome(
             &key,
             ServerVerifier::insecure(),
             Some((Arc::clone(&key), &pinned)),
         );
-        for found in [handshake(&key, verifier_for(&pinned), None), client] {
+        for found in [handshake_outcome(&key, verifier_for(&pinned), None), client] {
             assert!(
                 found.contains("`CN=free` cannot issue") && found.contains("CA:TRUE"),
                 "{found}"
@@ -436,7 +446,7 @@ fn a_serial_number_of_more_than_20_bytes_is_accepted() {
     );
     let key = certified_key(vec![issued.cert.clone()], issued.key.clone_key()).unwrap();
     assert_eq!(
-        handshake(&key, verifier_for(&issued), Some((Arc::clone(&key), &issued))),
+        handshake_outcome(&key, verifier_for(&issued), Some((Arc::clone(&key), &issued))),
         "ok"
     );
 }

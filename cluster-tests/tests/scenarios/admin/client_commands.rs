@@ -9,13 +9,13 @@ use rand::{Rng, SeedableRng};
 use serde_json::Value;
 
 /// Tokens of the subject `ann` with the plans `free` and `pro`.
-const TOKENS: [&str; 2] = [
+const JWTS_BY_PLAN: [&str; 2] = [
     "eyJhbGciOiJIUzI1NiJ9.eyJpc3MiOiJpZCIsImF1ZCI6ImFwaSIsImV4cCI6NDEwMjQ0NDgwMCwic3ViIjoiYW5uIiwicGxhbiI6ImZyZWUifQ.vrz2EtbCeVKC0hA7gebk6EWXCdztS_Kwh4zqGVhVVsM",
     "eyJhbGciOiJIUzI1NiJ9.eyJpc3MiOiJpZCIsImF1ZCI6ImFwaSIsImV4cCI6NDEwMjQ0NDgwMCwic3ViIjoiYW5uIiwicGxhbiI6InBybyJ9.w7UisOPKDm4-EoIIROZDR8i7yE1YDrFaeqfa3xalRTg",
 ];
 
 /// The API key of each consumer is its name.
-const CONSUMERS: &str = "
+const CONSUMERS_YAML: &str = "
 consumers:
 - {name: acme, keys: 'sha256:822b33ad87c148a0a20a5ba7cd5ebcaa68d36a18e7aad165554903f52ca82757', groups: [red, paid]}
 - {name: globex, keys: 'sha256:5bc1a08d28e40fe79ca3ecb077b3bd14ff00df9bad0c4a0d74ecd0805ecf0b1f', groups: blue}
@@ -54,7 +54,7 @@ const RULES: [(&str, &str); 12] = [
     ("everyone", "by: all, windows: 4/year"),
 ];
 
-async fn start(rules: &[(&str, &str)], snapshots: Option<&Path>) -> Cluster {
+async fn start_cluster(rules: &[(&str, &str)], snapshots: Option<&Path>) -> Cluster {
     let routes = rules
         .iter()
         .map(|(name, _)| format!("- {{name: {name}, path: /{name}, respond: {{body: ok}}}}\n"));
@@ -63,11 +63,11 @@ async fn start(rules: &[(&str, &str)], snapshots: Option<&Path>) -> Cluster {
         .iter()
         .map(|(name, keys)| format!("- {{name: {name}, route: {name}, {keys}}}\n"));
     let config = format!(
-        "{CONSUMERS}routes:\n{routes}rules:\n{}",
+        "{CONSUMERS_YAML}routes:\n{routes}rules:\n{}",
         rules.collect::<String>()
     );
-    let key = String::from_utf8(binary::run(&["keygen"]).stdout).expect("a key is text");
-    let mut builder = Cluster::with_limit(1).unlimited().config(&config);
+    let key = String::from_utf8(binary::run_weir(&["keygen"]).stdout).expect("a key is text");
+    let mut builder = Cluster::with_limit(1).without_rate_limit().config_yaml(&config);
     for index in 0..3 {
         let snapshot = snapshots.map(|folder| {
             (
@@ -82,8 +82,8 @@ async fn start(rules: &[(&str, &str)], snapshots: Option<&Path>) -> Cluster {
 }
 
 /// Runs `weir` against `node`. Returns its output, or its error message.
-async fn weir(node: &Node, args: &[&str]) -> Result<String, String> {
-    let output = binary::run_with_admin(node.admin(), args).await;
+async fn run_weir(node: &Node, args: &[&str]) -> Result<String, String> {
+    let output = binary::run_weir_with_admin(node.admin_address(), args).await;
     let text = |bytes| String::from_utf8(bytes).expect("the output is text");
     output
         .status
@@ -92,8 +92,8 @@ async fn weir(node: &Node, args: &[&str]) -> Result<String, String> {
         .ok_or_else(|| text(output.stderr))
 }
 
-async fn request(node: &Node, target: &str, api_key: &str, headers: &str) -> u16 {
-    let mut connection = RawConnection::open(node.listen())
+async fn send_request(node: &Node, target: &str, api_key: &str, headers: &str) -> u16 {
+    let mut connection = RawConnection::open(node.proxy_address())
         .await
         .expect("the node listens");
     connection
@@ -112,16 +112,16 @@ async fn restart_all(cluster: &mut Cluster) {
 }
 
 /// One client of one rule.
-struct Subject {
+struct RuleClient {
     rule: &'static str,
     consumer: &'static str,
-    /// The index in [`TOKENS`] of its last request.
-    plan: usize,
+    /// The index in [`JWTS_BY_PLAN`] of its last request.
+    plan_index: usize,
 }
 
-impl Subject {
+impl RuleClient {
     /// The name that an operator looks up.
-    fn name(&self) -> &'static str {
+    fn lookup_name(&self) -> &'static str {
         match (self.rule, self.consumer) {
             ("claims" | "shared", _) => "ann",
             ("group", "acme") => "red",
@@ -132,18 +132,18 @@ impl Subject {
     }
 
     /// The name that an operator changes.
-    fn key(&self) -> String {
+    fn override_client_name(&self) -> String {
         match self.rule {
             "pair" => format!("consumer {} + /pair", self.consumer),
             "everyone" => "all".to_owned(),
-            _ => self.name().to_owned(),
+            _ => self.lookup_name().to_owned(),
         }
     }
 
-    async fn request(&self, node: &Node) -> u16 {
-        let token = format!("authorization: Bearer {}\r\n", TOKENS[self.plan]);
-        let headers = if self.name() == "ann" { &token } else { "" };
-        request(
+    async fn send_request(&self, node: &Node) -> u16 {
+        let token = format!("authorization: Bearer {}\r\n", JWTS_BY_PLAN[self.plan_index]);
+        let headers = if self.lookup_name() == "ann" { &token } else { "" };
+        send_request(
             node,
             &format!("{}?user={}", self.rule, self.consumer),
             self.consumer,
@@ -152,34 +152,35 @@ impl Subject {
         .await
     }
 
-    fn has_rule(&self, row: &Value) -> bool {
+    fn matches_row_rule(&self, row: &Value) -> bool {
         row["rule"]
             .as_str()
             .is_some_and(|rule| rule.split('/').next() == Some(self.rule))
     }
 
     /// Returns whether the lookup on `node` predicts a denial. Fails unless the ranking and the list of bans agree with it.
-    async fn is_limited(&self, node: &Node) -> Result<bool, String> {
+    async fn is_denial_predicted(&self, node: &Node) -> Result<bool, String> {
         let rows = |view: Value, list: &str| -> Vec<Value> {
             view[list]
                 .as_array()
                 .into_iter()
                 .flatten()
-                .filter(|row| self.has_rule(row))
+                .filter(|row| self.matches_row_rule(row))
                 .cloned()
                 .collect()
         };
         let shown = rows(
-            node.json(&format!("/v1/clients?name={}", self.name())).await?,
+            node.fetch_admin_json(&format!("/v1/clients?name={}", self.lookup_name()))
+                .await?,
             "windows",
         );
         let is_own = |row: &&Value| {
             row["name"]
                 .as_str()
-                .is_some_and(|name| name.contains(&self.key()))
+                .is_some_and(|name| name.contains(&self.override_client_name()))
         };
-        let top = rows(node.json("/v1/limits?sort=share").await?, "limits");
-        let bans = rows(node.json("/v1/bans").await?, "bans");
+        let top = rows(node.fetch_admin_json("/v1/limits?sort=share").await?, "limits");
+        let bans = rows(node.fetch_admin_json("/v1/bans").await?, "bans");
         let is_limited = shown.iter().any(|row| row["admits"] == false);
         let is_ranked = top.iter().filter(is_own).any(|row| row["remaining"] == 0);
         let is_banned = shown.iter().any(|row| row["period"] == "ban");
@@ -193,12 +194,12 @@ impl Subject {
     }
 
     /// Sends a request to `node` once all nodes make the same prediction, and checks it. Returns whether it was denied.
-    async fn check(&self, cluster: &Cluster, node: &Node, history: &[String]) -> bool {
+    async fn verify_denial_prediction(&self, cluster: &Cluster, node: &Node, history: &[String]) -> bool {
         let is_limited = wait_until("all nodes predict the same", DEADLINE, async || {
             let mut all = Vec::new();
             for node in &cluster.nodes {
                 all.push(
-                    self.is_limited(node)
+                    self.is_denial_predicted(node)
                         .await
                         .map_err(|error| format!("{error} after {history:?}"))?,
                 );
@@ -211,10 +212,10 @@ impl Subject {
         .await;
         let expected = if is_limited { 429 } else { 200 };
         assert_eq!(
-            self.request(node).await,
+            self.send_request(node).await,
             expected,
             "{} of {} after {history:?}",
-            self.key(),
+            self.override_client_name(),
             self.rule
         );
         is_limited
@@ -225,20 +226,23 @@ impl Subject {
 async fn show_top_and_bans_predict_the_next_decision_on_every_node() {
     let seed = std::env::var("WEIR_SEED").map_or(1, |seed| seed.parse().unwrap());
     println!("WEIR_SEED={seed}");
-    let (mut random, mut cluster) = (StdRng::seed_from_u64(seed), start(&RULES, None).await);
+    let (mut random, mut cluster) = (StdRng::seed_from_u64(seed), start_cluster(&RULES, None).await);
     let (mut subjects, mut denials) = (Vec::new(), 0);
     for (rule, _) in RULES {
         let consumer = ["acme", "globex"][random.random_range(0..2)];
         let (mut subject, mut history) = (
-            Subject {
+            RuleClient {
                 rule,
                 consumer,
-                plan: 0,
+                plan_index: 0,
             },
             Vec::new(),
         );
         for _ in 0..9 {
-            let (key, node) = (subject.key(), &cluster.nodes[random.random_range(0..3)]);
+            let (key, node) = (
+                subject.override_client_name(),
+                &cluster.nodes[random.random_range(0..3)],
+            );
             let limit = match rule {
                 "bucket" => format!("1/day burst {}", random.random_range(2..6)),
                 _ => format!("{}/year", random.random_range(2..7)),
@@ -252,19 +256,23 @@ async fn show_top_and_bans_predict_the_next_decision_on_every_node() {
                 _ => Vec::new(),
             };
             if !command.is_empty() {
-                let result = weir(node, &[&["limits"], &command[..]].concat()).await;
+                let result = run_weir(node, &[&["limits"], &command[..]].concat()).await;
                 assert!(
                     result.is_ok() || !["set", "ban"].contains(&command[0]),
                     "{command:?}: {result:?}"
                 );
                 history.push(format!("{command:?} on {}: {result:?}", node.id()));
-            } else if subject.name() == "ann" && random.random_bool(0.4) {
+            } else if subject.lookup_name() == "ann" && random.random_bool(0.4) {
                 // A node learns of a new plan from the first request that has it.
-                subject.plan = 1 - subject.plan;
-                history.push(format!("plan {}: {}", subject.plan, subject.request(node).await));
+                subject.plan_index = 1 - subject.plan_index;
+                history.push(format!(
+                    "plan {}: {}",
+                    subject.plan_index,
+                    subject.send_request(node).await
+                ));
             }
             let node = &cluster.nodes[random.random_range(0..3)];
-            let is_denied = subject.check(&cluster, node, &history).await;
+            let is_denied = subject.verify_denial_prediction(&cluster, node, &history).await;
             history.push(format!("denied on {}: {is_denied}", node.id()));
             denials += usize::from(is_denied);
         }
@@ -277,7 +285,7 @@ async fn show_top_and_bans_predict_the_next_decision_on_every_node() {
     restart_all(&mut cluster).await;
     for (subject, history) in subjects {
         subject
-            .check(&cluster, &cluster.nodes[random.random_range(0..3)], &history)
+            .verify_denial_prediction(&cluster, &cluster.nodes[random.random_range(0..3)], &history)
             .await;
     }
 }
@@ -290,30 +298,30 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
         ("keys", "by: 'header:x-client', windows: 1000/year, report: true"),
         ("other", "by: consumer, windows: 1000000/year"),
     ];
-    let mut cluster = start(&rules, Some(folder.path())).await;
+    let mut cluster = start_cluster(&rules, Some(folder.path())).await;
     for (at, user) in ["ann", "%3Dbob", "ann", "eve", "ann"].into_iter().enumerate() {
         assert_eq!(
-            request(&cluster.nodes[at % 3], &format!("plan?user={user}"), "acme", "").await,
+            send_request(&cluster.nodes[at % 3], &format!("plan?user={user}"), "acme", "").await,
             200
         );
     }
-    assert_eq!(request(&cluster.nodes[1], "keys", "globex", "").await, 200);
-    assert_eq!(request(&cluster.nodes[1], "other", "globex", "").await, 200);
+    assert_eq!(send_request(&cluster.nodes[1], "keys", "globex", "").await, 200);
+    assert_eq!(send_request(&cluster.nodes[1], "other", "globex", "").await, 200);
     let [a, b, c] = &cluster.nodes[..] else {
         panic!("a cluster of three")
     };
-    let set = weir(a, &["limits", "set", "plan", "4/year", "--client", "ann"]).await;
+    let set = run_weir(a, &["limits", "set", "plan", "4/year", "--client", "ann"]).await;
     assert_eq!(set.unwrap(), "plan: ann has 4/year\n");
-    weir(b, &["limits", "ban", "plan", "eve", "--for", "1h"])
+    run_weir(b, &["limits", "ban", "plan", "eve", "--for", "1h"])
         .await
         .unwrap();
     assert_eq!(
-        request(c, "plan?user=eve", "acme", "").await,
+        send_request(c, "plan?user=eve", "acme", "").await,
         429,
         "the command returns once all nodes have the ban"
     );
     wait_until("the change is logged", DEADLINE, async || {
-        let log = a.log();
+        let log = a.read_log();
         let line = log
             .lines()
             .find(|line| line.contains("client limits changed"))
@@ -342,19 +350,19 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
         ),
         (&["usage", "--rule", "other"], "set `report: true`"),
     ] {
-        let error = weir(c, command).await.unwrap_err();
+        let error = run_weir(c, command).await.unwrap_err();
         assert!(error.contains(problem), "{command:?}: {error}");
     }
     wait_until("a small count of a long window arrives", DEADLINE, async || {
-        let shown = weir(a, &["limits", "show", "globex"]).await?;
+        let shown = run_weir(a, &["limits", "show", "globex"]).await?;
         shown.contains(" 1 of 1000000/year").then_some(()).ok_or(shown)
     })
     .await;
     wait_until("the node knows of the hit", DEADLINE, async || {
-        weir(c, &["limits", "reset", "plan", "=bob"]).await
+        run_weir(c, &["limits", "reset", "plan", "=bob"]).await
     })
     .await;
-    assert_eq!(request(c, "plan?user=%3Dbob", "acme", "").await, 200);
+    assert_eq!(send_request(c, "plan?user=%3Dbob", "acme", "").await, 200);
 
     restart_all(&mut cluster).await;
     cluster.nodes.iter().for_each(Node::terminate);
@@ -365,7 +373,7 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
     cluster.await_formed().await;
 
     for node in &cluster.nodes {
-        let report = weir(node, &["usage", "--rule", "plan"]).await.unwrap();
+        let report = run_weir(node, &["usage", "--rule", "plan"]).await.unwrap();
         let fields = |line: &str| [1, 6, 7].map(|at| line.split(',').nth(at).unwrap()).join(" ");
         let mut rows: Vec<_> = report.lines().map(fields).collect();
         rows.sort();
@@ -373,19 +381,19 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
             rows,
             ["\"'=bob\" 2 1000", "ann 3 4", "client used limit", "eve 1 1000"]
         );
-        let report = weir(node, &["usage", "--rule", "keys", "--format", "json"])
+        let report = run_weir(node, &["usage", "--rule", "keys", "--format", "json"])
             .await
             .unwrap();
         assert!(
             report.contains("\"client\":\"key:") && !report.contains("globex"),
             "{report}"
         );
-        assert_eq!(request(node, "plan?user=eve", "acme", "").await, 429);
+        assert_eq!(send_request(node, "plan?user=eve", "acme", "").await, 429);
     }
     let (mut cursor, mut clients) = (String::new(), Vec::new());
     for node in &cluster.nodes {
         let page = node
-            .json(&format!("/v1/usage?rule=plan&limit=1{cursor}"))
+            .fetch_admin_json(&format!("/v1/usage?rule=plan&limit=1{cursor}"))
             .await
             .unwrap();
         cursor = page["next"]
@@ -399,8 +407,14 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
         (r#""=bob" "ann" "eve""#, ""),
         "any node continues a report"
     );
-    assert_eq!(request(&cluster.nodes[0], "plan?user=ann", "acme", "").await, 200);
-    assert_eq!(request(&cluster.nodes[0], "plan?user=ann", "acme", "").await, 429);
+    assert_eq!(
+        send_request(&cluster.nodes[0], "plan?user=ann", "acme", "").await,
+        200
+    );
+    assert_eq!(
+        send_request(&cluster.nodes[0], "plan?user=ann", "acme", "").await,
+        429
+    );
 }
 
 #[tokio::test]
@@ -433,16 +447,16 @@ async fn an_export_has_the_served_hits_whatever_the_limits() {
     let rules = cases
         .each_ref()
         .map(|(name, keys, _)| (*name, format!("by: consumer, {keys}")));
-    let cluster = start(&rules.each_ref().map(|(name, keys)| (*name, &**keys)), None).await;
-    weir(&cluster.nodes[0], &["limits", "set", "changed", "99/day"])
+    let cluster = start_cluster(&rules.each_ref().map(|(name, keys)| (*name, &**keys)), None).await;
+    run_weir(&cluster.nodes[0], &["limits", "set", "changed", "99/day"])
         .await
         .unwrap();
     for (name, _, expected) in cases {
         for node in cluster.nodes.iter().cycle().take(4) {
-            request(node, name, "acme", "x-cost: 50\r\n").await;
+            send_request(node, name, "acme", "x-cost: 50\r\n").await;
         }
         wait_until(name, DEADLINE, async || {
-            let csv = weir(&cluster.nodes[1], &["usage", "--rule", name, "--period", "year"]).await?;
+            let csv = run_weir(&cluster.nodes[1], &["usage", "--rule", name, "--period", "year"]).await?;
             let fields = |line: &str| [2, 6, 7].map(|at| line.split(',').nth(at).unwrap()).join(",");
             let rows: Vec<_> = csv.lines().skip(1).map(fields).collect();
             (rows == [expected]).then_some(()).ok_or(csv)
@@ -457,16 +471,16 @@ async fn an_export_tells_long_names_apart_and_an_exempt_client_cannot_be_banned(
         ("plan", "by: 'query:user', windows: 1000/year, report: true"),
         ("address", "by: ip, windows: 5/year, exempt: 127.0.0.0/8"),
     ];
-    let cluster = start(&rules, None).await;
+    let cluster = start_cluster(&rules, None).await;
     let node = &cluster.nodes[0];
     let start = "x".repeat(127);
     for end in ["", "ya", "yb"] {
         assert_eq!(
-            request(node, &format!("plan?user={start}{end}"), "acme", "").await,
+            send_request(node, &format!("plan?user={start}{end}"), "acme", "").await,
             200
         );
     }
-    let export = weir(node, &["usage", "--rule", "plan", "--format", "csv"])
+    let export = run_weir(node, &["usage", "--rule", "plan", "--format", "csv"])
         .await
         .unwrap();
     let clients = export.lines().skip(1).filter_map(|line| line.split(',').nth(1));
@@ -475,16 +489,16 @@ async fn an_export_tells_long_names_apart_and_an_exempt_client_cannot_be_banned(
     clients.dedup();
     assert!(clients.len() == 3 && clients[0] == start, "{export}");
     let key = clients[1].split_once(" (key:").unwrap().1.trim_end_matches(')');
-    weir(node, &["limits", "ban", "plan", "--key", key, "--for", "1h"])
+    run_weir(node, &["limits", "ban", "plan", "--key", key, "--for", "1h"])
         .await
         .unwrap();
     let mut statuses = Vec::new();
     for end in ["ya", "yb"] {
-        statuses.push(request(node, &format!("plan?user={start}{end}"), "acme", "").await);
+        statuses.push(send_request(node, &format!("plan?user={start}{end}"), "acme", "").await);
     }
     statuses.sort_unstable();
     assert_eq!(statuses, [200, 429]);
 
-    let ban = weir(node, &["limits", "ban", "address", "127.0.0.1", "--for", "1h"]).await;
+    let ban = run_weir(node, &["limits", "ban", "address", "127.0.0.1", "--for", "1h"]).await;
     assert!(ban.unwrap_err().contains("exempts `127.0.0.1`"));
 }

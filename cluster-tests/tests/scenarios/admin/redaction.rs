@@ -4,7 +4,7 @@ use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
 /// How every secret begins here.
-const SECRET: &str = "hush";
+const SECRET_PREFIX: &str = "hush";
 
 const CONFIG: &str = "
 cluster: {identity_secret: hush-identity}
@@ -25,10 +25,10 @@ routes:
 #[tokio::test]
 async fn no_route_of_the_admin_api_and_no_line_of_a_log_has_a_secret() {
     let cluster = Cluster::with_limit(1)
-        .unlimited()
-        .nodes(1)
+        .without_rate_limit()
+        .node_count(1)
         .args(&["--log", "debug"])
-        .config(CONFIG)
+        .config_yaml(CONFIG)
         .start()
         .await;
     let [node] = &cluster.nodes[..] else {
@@ -36,7 +36,7 @@ async fn no_route_of_the_admin_api_and_no_line_of_a_log_has_a_secret() {
     };
     assert_eq!(Client::new("anybody").get(node).await.status, 200);
     // A configuration that is refused is told of line by line.
-    cluster.configure(
+    cluster.write_config(
         &CONFIG
             .replace("hush-header", "hush-héader")
             .replace("1000/year", "x"),
@@ -44,27 +44,27 @@ async fn no_route_of_the_admin_api_and_no_line_of_a_log_has_a_secret() {
     node.reload();
     wait_until("the node has refused it", DEADLINE, async || {
         match node
-            .metric("weir_config_reloads_total", "outcome=\"refused\"")
+            .fetch_metric("weir_config_reloads_total", "outcome=\"refused\"")
             .await?
         {
             counted if counted >= 1.0 => Ok(()),
-            _ => Err(node.log()),
+            _ => Err(node.read_log()),
         }
     })
     .await;
 
-    let unknown = fetch(node.admin(), "/nowhere").await.expect("it answers");
+    let unknown = fetch(node.admin_address(), "/nowhere").await.expect("it answers");
     let known: serde_json::Value = serde_json::from_slice(&unknown.body).expect("it lists its paths");
     let paths = known["paths"].as_array().expect("it lists its paths");
     assert!(paths.len() > 10, "{known}");
     for path in paths.iter().filter_map(|path| path.as_str()) {
-        let answer = fetch(node.admin(), path).await.expect("it answers");
+        let answer = fetch(node.admin_address(), path).await.expect("it answers");
         let body = String::from_utf8_lossy(&answer.body);
-        assert!(!body.contains(SECRET), "{path}: {body}");
+        assert!(!body.contains(SECRET_PREFIX), "{path}: {body}");
         assert!(path != "/v1/config" || body.contains("(redacted)"), "{body}");
     }
     node.await_log("configuration reload failed").await;
     node.await_log("\"route\":\"changed\"").await;
-    let log = node.log();
-    assert!(!log.contains(SECRET), "{log}");
+    let log = node.read_log();
+    assert!(!log.contains(SECRET_PREFIX), "{log}");
 }

@@ -2,20 +2,22 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{self, RECOVERY_WINDOWS_MAX, assert_limit_used, check_tally};
+use cluster_tests::cluster::bounded::{
+    self, RECOVERY_WINDOWS_MAX, assert_limit_used, verified_admitted_count,
+};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Node, binary, wait_until};
 use serde_json::Value;
 
 /// Runs `weir limits` against `node`, and gives what it prints.
-async fn limits(node: &Node, args: &[&str]) -> Result<String, String> {
-    let admin = node.admin().to_string();
+async fn run_weir_limits(node: &Node, args: &[&str]) -> Result<String, String> {
+    let admin = node.admin_address().to_string();
     let args: Vec<String> = ["limits", "--admin", &admin]
         .iter()
         .chain(args)
         .map(ToString::to_string)
         .collect();
     let command = tokio::task::spawn_blocking(move || {
-        binary::run(&args.iter().map(String::as_str).collect::<Vec<_>>())
+        binary::run_weir(&args.iter().map(String::as_str).collect::<Vec<_>>())
     });
     let output = command.await.expect("the command runs");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -29,18 +31,22 @@ async fn limits(node: &Node, args: &[&str]) -> Result<String, String> {
 #[tokio::test]
 async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads_until_it_is_taken_back() {
     let mut cluster = Cluster::with_limit(3)
-        .config("limits: {hide_headers: false}\n")
+        .config_yaml("limits: {hide_headers: false}\n")
         .start()
         .await;
     let mut client = Client::new("client");
-    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 6).await;
+    let tally = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 6)
+        .await;
     assert_eq!(tally.admitted(), 3);
 
-    let said = limits(&cluster.nodes[1], &["set", "default", "5/year"])
+    let said = run_weir_limits(&cluster.nodes[1], &["set", "default", "5/year"])
         .await
         .unwrap();
     assert_eq!(said, "default: 5/year, active\n");
-    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 6).await;
+    let tally = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 6)
+        .await;
     assert_eq!(tally.admitted(), 2, "the hits before count");
 
     // The node that it was set on is replaced, and another one joins.
@@ -51,13 +57,13 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
     cluster.nodes[0].reload();
     wait_until("the reload is counted", DEADLINE, async || {
         let applied = cluster.nodes[0]
-            .metric("weir_config_reloads_total", "outcome=\"applied\"")
+            .fetch_metric("weir_config_reloads_total", "outcome=\"applied\"")
             .await?;
         (applied >= 1.0).then_some(()).ok_or_else(|| format!("{applied}"))
     })
     .await;
     for node in &cluster.nodes {
-        let rule = &node.json("/v1/limits").await.unwrap()["rules"][0];
+        let rule = &node.fetch_admin_json("/v1/limits").await.unwrap()["rules"][0];
         assert_eq!(
             rule["windows"],
             serde_json::json!(["5/year"]),
@@ -68,41 +74,47 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
             (&rule["source"], &rule["change"]["by_node"]),
             (&"live".into(), &"b".into())
         );
-        let config = node.json("/v1/config").await.unwrap();
+        let config = node.fetch_admin_json("/v1/config").await.unwrap();
         assert_eq!(
             config["live_limits"][0]["change"]["configured"],
             serde_json::json!(["3/year"])
         );
     }
     let mut other = Client::new("other");
-    let tally = other.synced_round_robin(&cluster, &cluster.nodes, 8).await;
+    let tally = other
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 8)
+        .await;
     assert_eq!(tally.admitted(), 5);
 
     // Amended, listed, taken back.
-    let said = limits(&cluster.nodes[3], &["set", "default", "2/day", "--keep"]).await;
+    let said = run_weir_limits(&cluster.nodes[3], &["set", "default", "2/day", "--keep"]).await;
     assert!(
         said.as_ref()
             .is_ok_and(|said| said.starts_with("default: 5/year, 2/day")),
         "{said:?}"
     );
-    let listed = limits(&cluster.nodes[0], &["list"]).await.unwrap();
+    let listed = run_weir_limits(&cluster.nodes[0], &["list"]).await.unwrap();
     assert!(
         listed.contains("set on d at ") && listed.contains("configured: 3/year"),
         "{listed}"
     );
-    let said = limits(&cluster.nodes[2], &["unset", "default"]).await.unwrap();
+    let said = run_weir_limits(&cluster.nodes[2], &["unset", "default"])
+        .await
+        .unwrap();
     assert_eq!(said, "default: 3/year as configured, active\n");
     let mut third = Client::new("third");
-    let tally = third.synced_round_robin(&cluster, &cluster.nodes, 8).await;
+    let tally = third
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 8)
+        .await;
     assert_eq!(tally.admitted(), 3);
 }
 
 #[tokio::test]
 async fn what_cannot_be_set_is_refused_with_the_reason() {
     let cluster = Cluster::with_limit(3)
-        .nodes(1)
-        .mode("bounded")
-        .limit(3, "minute")
+        .node_count(1)
+        .sync_mode("bounded")
+        .rate_limit(3, "minute")
         .start()
         .await;
     let node = &cluster.nodes[0];
@@ -118,21 +130,23 @@ async fn what_cannot_be_set_is_refused_with_the_reason() {
         (&["reset", "default", "--key", "xyz"], "32 hexadecimal digits"),
         (&["reset", "none", "client"], "rule `none` not found"),
     ] {
-        let error = limits(node, args).await.expect_err("it is refused");
+        let error = run_weir_limits(node, args).await.expect_err("it is refused");
         assert!(error.contains(expected), "{args:?}: {error}");
     }
-    let said = limits(node, &["set", "default", "5/minute"]).await.unwrap();
+    let said = run_weir_limits(node, &["set", "default", "5/minute"])
+        .await
+        .unwrap();
     assert!(said.contains("active for windows that start after 2"), "{said}");
 }
 
 #[tokio::test]
 async fn in_bounded_mode_a_changed_limit_holds_for_the_next_window_that_starts_and_is_never_exceeded() {
     const WINDOW: Duration = Duration::from_secs(5);
-    let cluster = bounded::cluster(40, WINDOW).start().await;
+    let cluster = bounded::bounded_cluster_builder(40, WINDOW).start().await;
     cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     for (node, limit) in [(1, 60), (2, 20)] {
         let windows = format!("{limit}/5s");
-        let said = limits(&cluster.nodes[node], &["set", "default", &windows])
+        let said = run_weir_limits(&cluster.nodes[node], &["set", "default", &windows])
             .await
             .unwrap();
         assert!(said.contains(", active"), "{said}");
@@ -141,9 +155,12 @@ async fn in_bounded_mode_a_changed_limit_holds_for_the_next_window_that_starts_a
             .await
             .next();
         let client = format!("client of {limit}");
-        let tally = Flood::new(&client, cluster.addresses(), window);
-        let tally = tally.pause(Duration::from_millis(10)).run().await;
-        assert_limit_used(check_tally(&cluster, &client, &tally, limit, window), limit);
+        let tally = Flood::new(&client, cluster.proxy_addresses(), window);
+        let tally = tally.request_pause(Duration::from_millis(10)).run().await;
+        assert_limit_used(
+            verified_admitted_count(&cluster, &client, &tally, limit, window),
+            limit,
+        );
     }
 }
 
@@ -155,13 +172,13 @@ async fn a_client_that_is_reset_through_one_node_starts_anew_on_all_and_nobody_e
     for client in [&mut client, &mut other] {
         assert_eq!(
             client
-                .synced_round_robin(&cluster, &cluster.nodes, 6)
+                .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 6)
                 .await
                 .admitted(),
             4
         );
     }
-    let reset = limits(
+    let reset = run_weir_limits(
         &cluster.nodes[2],
         &["reset", "default", "called support", "--json"],
     )
@@ -171,7 +188,7 @@ async fn a_client_that_is_reset_through_one_node_starts_anew_on_all_and_nobody_e
     assert_eq!(reset["windows"][0]["remaining"], 4);
     wait_until("every node has heard of the reset", DEADLINE, async || {
         for node in &cluster.nodes {
-            let limits = node.json("/v1/limits").await?;
+            let limits = node.fetch_admin_json("/v1/limits").await?;
             let rows = limits["limits"].as_array().ok_or("no limits")?;
             if let Some(row) = rows.iter().find(|row| row["key"] == reset["key"]) {
                 return Err(format!("{} still counts {row}", node.id()));
@@ -183,31 +200,33 @@ async fn a_client_that_is_reset_through_one_node_starts_anew_on_all_and_nobody_e
     let key = reset["key"].clone();
     for admitted in 1..=4 {
         let answer = client.get(&cluster.nodes[admitted % 3]).await;
-        assert_eq!(answer.remaining(), Some(4 - admitted as u64));
-        all_count(&cluster, &key, admitted as u64).await;
+        assert_eq!(answer.remaining_hits(), Some(4 - admitted as u64));
+        await_hits_on_all_nodes(&cluster, &key, admitted as u64).await;
     }
-    assert_eq!(client.round_robin(&cluster.nodes, 3).await.admitted(), 0);
-    assert_eq!(other.round_robin(&cluster.nodes, 3).await.admitted(), 0);
+    assert_eq!(client.send_round_robin(&cluster.nodes, 3).await.admitted(), 0);
+    assert_eq!(other.send_round_robin(&cluster.nodes, 3).await.admitted(), 0);
 
     // Old counts do not come back with a node that learns everything from its peers.
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
     cluster.await_formed().await;
-    let said = limits(&cluster.nodes[0], &["reset", "default", "called support"])
+    let said = run_weir_limits(&cluster.nodes[0], &["reset", "default", "called support"])
         .await
         .unwrap();
     assert_eq!(said, "default: reset; 4 of 4/year remaining\n");
-    let top = limits(&cluster.nodes[0], &["top", "--json"]).await.unwrap();
+    let top = run_weir_limits(&cluster.nodes[0], &["top", "--json"])
+        .await
+        .unwrap();
     let top: Value = serde_json::from_str(&top).unwrap();
     // The other client alone.
     assert_eq!(top.as_array().map(Vec::len), Some(1), "{top}");
 }
 
 /// Waits until every node counts `total` hits of the client of `key`.
-async fn all_count(cluster: &Cluster, key: &Value, total: u64) {
+async fn await_hits_on_all_nodes(cluster: &Cluster, key: &Value, total: u64) {
     wait_until("every node has heard of the hit", DEADLINE, async || {
         for node in &cluster.nodes {
-            let limits = node.json("/v1/limits").await?;
+            let limits = node.fetch_admin_json("/v1/limits").await?;
             let rows = limits["limits"].as_array().ok_or("no limits")?;
             let row = rows.iter().find(|row| row["key"] == *key);
             if row.is_none_or(|row| row["total"] != total) {

@@ -11,44 +11,53 @@ use cluster_tests::host::clock;
 use cluster_tests::{Cluster, DEADLINE, Node, binary, wait_until};
 use serde_json::Value;
 
-const PLAN: &str = "rules: [{name: plan, by: 'header:x-client', windows: 100/day, report: true}]\n";
-const DAY: u64 = 86_400;
+const PLAN_RULE_YAML: &str = "rules: [{name: plan, by: 'header:x-client', windows: 100/day, report: true}]\n";
+const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Nodes with snapshots, whose clocks are set at each start.
-struct Billing {
+struct UsageReportCluster {
     cluster: Cluster,
-    folder: tempfile::TempDir,
-    key: String,
+    snapshot_dir: tempfile::TempDir,
+    gossip_key: String,
 }
 
-impl Billing {
+impl UsageReportCluster {
     /// Starts the nodes before the end of a day, and restarts them after it, so that the current report is complete.
     async fn start(nodes: usize) -> Self {
         let cluster = Cluster::with_limit(1)
-            .unlimited()
-            .nodes(nodes)
-            .workers(1)
-            .config(PLAN);
-        let key = text(&binary::run(&["keygen"]).stdout).trim().to_owned();
-        let (cluster, folder) = (cluster.launch().await, tempfile::tempdir().expect("a directory"));
-        let mut it = Self { cluster, folder, key };
+            .without_rate_limit()
+            .node_count(nodes)
+            .worker_threads(1)
+            .config_yaml(PLAN_RULE_YAML);
+        let key = lossy_utf8(&binary::run_weir(&["keygen"]).stdout)
+            .trim()
+            .to_owned();
+        let (cluster, folder) = (
+            cluster.start_without_waiting().await,
+            tempfile::tempdir().expect("a directory"),
+        );
+        let mut it = Self {
+            cluster,
+            snapshot_dir: folder,
+            gossip_key: key,
+        };
         it.kill();
-        it.start_at(DAY - 600).await;
-        it.send("early", 2).await;
+        it.start_at_second_of_day(SECONDS_PER_DAY - 600).await;
+        it.send_and_count_admitted("early", 2).await;
         it.stop().await;
-        it.start_at(DAY + 600).await;
-        it.complete().await;
+        it.start_at_second_of_day(SECONDS_PER_DAY + 600).await;
+        it.await_complete_report().await;
         it
     }
 
     /// Starts all nodes at `second` of a fixed day.
-    async fn start_at(&mut self, second: u64) {
-        let ahead = (20_000 * DAY + second) as f64 - clock::now() as f64 / 1000.0;
+    async fn start_at_second_of_day(&mut self, second: u64) {
+        let ahead = (20_000 * SECONDS_PER_DAY + second) as f64 - clock::now_unix_ms() as f64 / 1000.0;
         for node in &mut self.cluster.nodes {
             node.set_environment(clock::skewed_clock_env(ahead));
-            let path = self.folder.path().join(node.id());
-            node.change_environment("WEIR_SNAPSHOT", Some(path.display().to_string()));
-            node.change_environment("WEIR_GOSSIP_KEY", Some(self.key.clone()));
+            let path = self.snapshot_dir.path().join(node.id());
+            node.set_env_var("WEIR_SNAPSHOT", Some(path.display().to_string()));
+            node.set_env_var("WEIR_GOSSIP_KEY", Some(self.gossip_key.clone()));
             node.start();
         }
         self.cluster.await_formed().await;
@@ -66,10 +75,10 @@ impl Billing {
     }
 
     /// Returns the number of admitted requests.
-    async fn send(&self, client: &str, count: usize) -> usize {
+    async fn send_and_count_admitted(&self, client: &str, count: usize) -> usize {
         let mut admitted = 0;
         for node in self.cluster.nodes.iter().cycle().take(count) {
-            let mut connection = RawConnection::open(node.listen())
+            let mut connection = RawConnection::open(node.proxy_address())
                 .await
                 .expect("the node listens");
             admitted += usize::from(connection.get("", client, "").await.expect("it answers") == 200);
@@ -77,15 +86,15 @@ impl Billing {
         admitted
     }
 
-    async fn weir(&self, command: &str) -> Output {
+    async fn run_weir(&self, command: &str) -> Output {
         let args: Vec<_> = command.split(' ').collect();
-        binary::run_with_admin(self.cluster.nodes[0].admin(), &args).await
+        binary::run_weir_with_admin(self.cluster.nodes[0].admin_address(), &args).await
     }
 
-    async fn complete(&self) {
+    async fn await_complete_report(&self) {
         for node in &self.cluster.nodes {
             wait_until("the report is complete", DEADLINE, async || {
-                let page = node.json("/v1/usage?rule=plan").await?;
+                let page = node.fetch_admin_json("/v1/usage?rule=plan").await?;
                 (page["complete"] == true).then_some(()).ok_or(page.to_string())
             })
             .await;
@@ -93,10 +102,12 @@ impl Billing {
     }
 
     /// Checks the export of every node: its `rows`, and that it is complete or has a warning that contains `gap`.
-    async fn check(&self, flags: &str, rows: &str, gap: Option<&str>) {
+    async fn assert_usage_export(&self, flags: &str, rows: &str, gap: Option<&str>) {
         let command = format!("usage --format json --require-complete {flags}");
         for node in &self.cluster.nodes {
-            let output = binary::run_with_admin(node.admin(), &command.split(' ').collect::<Vec<_>>()).await;
+            let output =
+                binary::run_weir_with_admin(node.admin_address(), &command.split(' ').collect::<Vec<_>>())
+                    .await;
             let exported: Vec<Value> = serde_json::from_slice(&output.stdout).expect("the output is JSON");
             let shown = exported
                 .iter()
@@ -113,17 +124,17 @@ impl Billing {
                 "{context}"
             );
             assert!(
-                text(&output.stderr).contains(gap.unwrap_or_default()),
+                lossy_utf8(&output.stderr).contains(gap.unwrap_or_default()),
                 "{context}"
             );
         }
     }
 
-    async fn has_problem(&self, code: &str, is_expected: bool) {
+    async fn await_problem_presence(&self, code: &str, is_expected: bool) {
         let node = &self.cluster.nodes[0];
         wait_until(code, DEADLINE, async || {
-            let status = node.json("/v1/status").await?.to_string();
-            let metric = node.metric("weir_problems", code).await?;
+            let status = node.fetch_admin_json("/v1/status").await?.to_string();
+            let metric = node.fetch_metric("weir_problems", code).await?;
             ([status.contains(code), metric > 0.0] == [is_expected; 2])
                 .then_some(())
                 .ok_or(status)
@@ -132,45 +143,52 @@ impl Billing {
     }
 }
 
-fn text(bytes: &[u8]) -> String {
+fn lossy_utf8(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
 #[tokio::test]
 async fn a_stop_of_all_nodes_is_complete_only_with_their_final_snapshots() {
     cluster_tests::require!(FakeTime);
-    let mut it = Billing::start(3).await;
-    it.check("--rule plan --window previous", "early=2", Some("first started"))
+    let mut it = UsageReportCluster::start(3).await;
+    it.assert_usage_export("--rule plan --window previous", "early=2", Some("first started"))
         .await;
     for (client, count) in [("zed", 4), ("amy", 3), ("max", 1)] {
-        it.send(client, count).await;
+        it.send_and_count_admitted(client, count).await;
     }
-    it.check("--rule plan", "amy=3 max=1 zed=4", None).await;
-    it.check("--rule plan --client max", "max=1", None).await;
-    it.check("--rule plan --client nobody", "", None).await;
+    it.assert_usage_export("--rule plan", "amy=3 max=1 zed=4", None)
+        .await;
+    it.assert_usage_export("--rule plan --client max", "max=1", None)
+        .await;
+    it.assert_usage_export("--rule plan --client nobody", "", None)
+        .await;
 
     it.stop().await;
-    it.start_at(DAY + 1_200).await;
-    it.complete().await;
-    it.check("--rule plan", "amy=3 max=1 zed=4", None).await;
+    it.start_at_second_of_day(SECONDS_PER_DAY + 1_200).await;
+    it.await_complete_report().await;
+    it.assert_usage_export("--rule plan", "amy=3 max=1 zed=4", None)
+        .await;
 
     it.stop().await;
-    fs::remove_dir_all(it.folder.path()).unwrap();
-    fs::create_dir(it.folder.path()).unwrap();
-    it.start_at(DAY + 1_800).await;
-    it.send("amy", 1).await;
-    it.check("--rule plan", "amy=1", Some("without a usable snapshot"))
+    fs::remove_dir_all(it.snapshot_dir.path()).unwrap();
+    fs::create_dir(it.snapshot_dir.path()).unwrap();
+    it.start_at_second_of_day(SECONDS_PER_DAY + 1_800).await;
+    it.send_and_count_admitted("amy", 1).await;
+    it.assert_usage_export("--rule plan", "amy=1", Some("without a usable snapshot"))
         .await;
 }
 
 #[tokio::test]
 async fn the_gap_of_a_crash_outlasts_every_node_that_saw_it() {
     cluster_tests::require!(FakeTime);
-    let mut it = Billing::start(2).await;
-    it.send("amy", 4).await;
-    it.check("--rule plan", "amy=4", None).await;
+    let mut it = UsageReportCluster::start(2).await;
+    it.send_and_count_admitted("amy", 4).await;
+    it.assert_usage_export("--rule plan", "amy=4", None).await;
     it.cluster.nodes[1].kill();
-    let page = it.cluster.nodes[0].json("/v1/usage?rule=plan").await.unwrap();
+    let page = it.cluster.nodes[0]
+        .fetch_admin_json("/v1/usage?rule=plan")
+        .await
+        .unwrap();
     assert_eq!(page["complete"], false, "before the failure detector knows");
     for at in [1, 0, 1] {
         let node = &mut it.cluster.nodes[at];
@@ -178,10 +196,10 @@ async fn the_gap_of_a_crash_outlasts_every_node_that_saw_it() {
             node.terminate();
             node.await_exit().await;
         }
-        node.change_environment("WEIR_SNAPSHOT", None);
+        node.set_env_var("WEIR_SNAPSHOT", None);
         node.start();
         it.cluster.await_formed().await;
-        it.check("--rule plan", "amy=4", Some("hits of node b from"))
+        it.assert_usage_export("--rule plan", "amy=4", Some("hits of node b from"))
             .await;
     }
 }
@@ -189,44 +207,45 @@ async fn the_gap_of_a_crash_outlasts_every_node_that_saw_it() {
 #[tokio::test]
 async fn a_renamed_rule_and_an_old_snapshot_are_gaps() {
     cluster_tests::require!(FakeTime);
-    let mut it = Billing::start(1).await;
-    it.send("amy", 2).await;
+    let mut it = UsageReportCluster::start(1).await;
+    it.send_and_count_admitted("amy", 2).await;
     it.stop().await;
-    it.start_at(DAY + 7_200).await;
-    it.check("--rule plan", "amy=2", Some("the snapshot was old"))
+    it.start_at_second_of_day(SECONDS_PER_DAY + 7_200).await;
+    it.assert_usage_export("--rule plan", "amy=2", Some("the snapshot was old"))
         .await;
-    it.cluster.configure(&PLAN.replace("plan", "renamed"));
+    it.cluster
+        .write_config(&PLAN_RULE_YAML.replace("plan", "renamed"));
     it.cluster.nodes[0].reload();
     it.cluster.nodes[0].await_log("configuration reloaded").await;
-    it.send("amy", 1).await;
-    it.check("--rule renamed", "amy=1", Some("before the rule was renamed"))
+    it.send_and_count_admitted("amy", 1).await;
+    it.assert_usage_export("--rule renamed", "amy=1", Some("before the rule was renamed"))
         .await;
 }
 
 #[tokio::test]
 async fn confirmed_changes_survive_a_crash_of_all_nodes_and_the_loss_of_one_disk() {
     cluster_tests::require!(FakeTime);
-    let mut it = Billing::start(2).await;
+    let mut it = UsageReportCluster::start(2).await;
     for command in [
         "limits ban plan fraud --for 1d",
         "limits ban plan pardoned --for 1d",
         "limits unban plan pardoned",
         "limits set plan 3/day --client small",
     ] {
-        assert!(it.weir(command).await.status.success(), "{command}");
+        assert!(it.run_weir(command).await.status.success(), "{command}");
     }
     it.kill();
-    fs::remove_file(it.folder.path().join("a.changes")).unwrap();
-    it.start_at(DAY + 1_200).await;
-    assert!(it.weir("limits set plan 2/day").await.status.success());
+    fs::remove_file(it.snapshot_dir.path().join("a.changes")).unwrap();
+    it.start_at_second_of_day(SECONDS_PER_DAY + 1_200).await;
+    assert!(it.run_weir("limits set plan 2/day").await.status.success());
     it.kill();
-    it.start_at(DAY + 1_800).await;
+    it.start_at_second_of_day(SECONDS_PER_DAY + 1_800).await;
     for (client, admitted) in [("fraud", 0), ("pardoned", 2), ("small", 3)] {
-        assert_eq!(it.send(client, 5).await, admitted, "{client}");
+        assert_eq!(it.send_and_count_admitted(client, 5).await, admitted, "{client}");
     }
-    let output = it.weir("usage --rule plan").await;
+    let output = it.run_weir("usage --rule plan").await;
     assert!(
-        output.status.success() && text(&output.stderr).contains("it crashed"),
+        output.status.success() && lossy_utf8(&output.stderr).contains("it crashed"),
         "{output:?}"
     );
 }
@@ -234,36 +253,41 @@ async fn confirmed_changes_survive_a_crash_of_all_nodes_and_the_loss_of_one_disk
 #[tokio::test]
 async fn a_change_that_cannot_be_saved_fails_and_is_reported() {
     cluster_tests::require!(FakeTime);
-    let it = Billing::start(1).await;
-    fs::remove_dir_all(it.folder.path()).unwrap();
+    let it = UsageReportCluster::start(1).await;
+    fs::remove_dir_all(it.snapshot_dir.path()).unwrap();
     for command in [
         "limits ban plan amy --for 1h",
         "limits unban plan amy",
         "limits set plan 2/day",
     ] {
-        let output = it.weir(command).await;
+        let output = it.run_weir(command).await;
         assert!(
-            !output.status.success() && text(&output.stderr).contains("saving it failed"),
+            !output.status.success() && lossy_utf8(&output.stderr).contains("saving it failed"),
             "{output:?}"
         );
     }
-    it.has_problem("snapshot-write-failed", true).await;
-    assert!(text(&it.weir("usage --rule plan").await.stderr).contains("cannot write snapshots"));
-    fs::create_dir(it.folder.path()).unwrap();
-    assert!(it.weir("limits unset plan").await.status.success());
-    it.has_problem("snapshot-write-failed", false).await;
+    it.await_problem_presence("snapshot-write-failed", true).await;
+    assert!(lossy_utf8(&it.run_weir("usage --rule plan").await.stderr).contains("cannot write snapshots"));
+    fs::create_dir(it.snapshot_dir.path()).unwrap();
+    assert!(it.run_weir("limits unset plan").await.status.success());
+    it.await_problem_presence("snapshot-write-failed", false).await;
 }
 
 #[tokio::test]
 async fn a_start_with_another_identity_secret_destroys_nothing() {
     cluster_tests::require!(FakeTime);
-    let mut it = Billing::start(1).await;
-    it.send("amy", 3).await;
-    assert!(it.weir("limits ban plan fraud --for 1d").await.status.success());
+    let mut it = UsageReportCluster::start(1).await;
+    it.send_and_count_admitted("amy", 3).await;
+    assert!(
+        it.run_weir("limits ban plan fraud --for 1d")
+            .await
+            .status
+            .success()
+    );
     it.stop().await;
     let (secret, path) = (
         "another-identity-secret-0123456789abcdef",
-        it.folder.path().join("a"),
+        it.snapshot_dir.path().join("a"),
     );
     let check = |path: &Path, secret: Option<&str>| {
         let mut check = Command::new(binary::weir_path());
@@ -276,7 +300,7 @@ async fn a_start_with_another_identity_secret_destroys_nothing() {
             .output()
             .unwrap();
         assert!(output.status.success(), "{output:?}");
-        text(&output.stderr)
+        lossy_utf8(&output.stderr)
     };
     let warnings = check(&path, None);
     assert!(
@@ -288,31 +312,32 @@ async fn a_start_with_another_identity_secret_destroys_nothing() {
     assert!(check(Path::new("/proc/counts"), None).contains("cannot write snapshots"));
 
     let node = &mut it.cluster.nodes[0];
-    node.change_environment("WEIR_IDENTITY_SECRET", Some(secret.to_owned()));
+    node.set_env_var("WEIR_IDENTITY_SECRET", Some(secret.to_owned()));
     node.start();
     node.await_ready().await;
-    it.has_problem("snapshot-unreadable", true).await;
-    it.send("amy", 1).await;
+    it.await_problem_presence("snapshot-unreadable", true).await;
+    it.send_and_count_admitted("amy", 1).await;
     it.stop().await;
-    it.start_at(DAY + 1_200).await;
-    it.check("--rule plan", "amy=3", Some("unreadable")).await;
-    assert_eq!(it.send("fraud", 1).await, 0);
+    it.start_at_second_of_day(SECONDS_PER_DAY + 1_200).await;
+    it.assert_usage_export("--rule plan", "amy=3", Some("unreadable"))
+        .await;
+    assert_eq!(it.send_and_count_admitted("fraud", 1).await, 0);
 }
 
 #[tokio::test]
 async fn the_previous_report_outlasts_a_version_that_drops_it() {
     cluster_tests::require!(FakeTime);
-    let mut it = Billing::start(1).await;
-    it.send("amy", 3).await;
+    let mut it = UsageReportCluster::start(1).await;
+    it.send_and_count_admitted("amy", 3).await;
     it.stop().await;
-    it.start_at(DAY + 1_200).await;
+    it.start_at_second_of_day(SECONDS_PER_DAY + 1_200).await;
     it.stop().await;
-    it.start_at(2 * DAY + 600).await;
+    it.start_at_second_of_day(2 * SECONDS_PER_DAY + 600).await;
     it.stop().await;
     // An older version replaces only the main file.
-    fs::remove_file(it.folder.path().join("a")).unwrap();
-    it.start_at(2 * DAY + 1_200).await;
-    it.check("--rule plan --window previous", "amy=3", Some("may be missing"))
+    fs::remove_file(it.snapshot_dir.path().join("a")).unwrap();
+    it.start_at_second_of_day(2 * SECONDS_PER_DAY + 1_200).await;
+    it.assert_usage_export("--rule plan --window previous", "amy=3", Some("may be missing"))
         .await;
 }
 
@@ -321,15 +346,17 @@ async fn a_slow_reader_gets_every_row_in_order() {
     const CLIENTS: usize = 5_100;
     let config = format!(
         "routes: [{{name: ok, respond: {{body: ok}}}}]\n{}",
-        PLAN.replace("day", "year")
+        PLAN_RULE_YAML.replace("day", "year")
     );
     let cluster = Cluster::with_limit(1)
-        .unlimited()
-        .nodes(1)
-        .config(&config)
+        .without_rate_limit()
+        .node_count(1)
+        .config_yaml(&config)
         .start()
         .await;
-    let mut connection = RawConnection::open(cluster.nodes[0].listen()).await.unwrap();
+    let mut connection = RawConnection::open(cluster.nodes[0].proxy_address())
+        .await
+        .unwrap();
     let names: Vec<_> = (0..CLIENTS).map(|at| format!("client-{at:04}")).collect();
     for name in &names {
         assert_eq!(connection.get("", name, "").await.unwrap(), 200);
@@ -340,7 +367,7 @@ async fn a_slow_reader_gets_every_row_in_order() {
         "--rule",
         "plan",
         "--admin",
-        &cluster.nodes[0].admin().to_string(),
+        &cluster.nodes[0].admin_address().to_string(),
     ]);
     let mut export = export
         .env_clear()

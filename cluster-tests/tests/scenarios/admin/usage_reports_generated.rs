@@ -12,16 +12,16 @@ use std::time::Duration;
 
 use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::host::clock;
-use cluster_tests::upstream::{Arrivals, REQUEST_ID_HEADER};
+use cluster_tests::upstream::{REQUEST_ID_HEADER, RequestArrivalTimes};
 use cluster_tests::{Cluster, DEADLINE, Node, Window, binary, wait_until};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::Value;
 
-const PERIOD: Duration = Duration::from_secs(6);
+const WINDOW_LENGTH: Duration = Duration::from_secs(6);
 /// A report of the previous window is marked for this long.
-const SETTLING_MILLIS: u64 = 2_000;
+const REPORT_INCOMPLETE_GRACE_MS: u64 = 2_000;
 const CLIENTS: [&str; 5] = ["ann", "bob", "cy", "dee", "eve"];
 const PLANS: [&str; 3] = ["free", "pro", "top"];
 
@@ -29,8 +29,8 @@ const PLANS: [&str; 3] = ["free", "pro", "top"];
 enum Step {
     EditPlans,
     Reload,
-    ChangeRule,
-    ChangeClient,
+    OverrideRuleLimits,
+    OverrideClientLimits,
     Restart,
     EndPeriod,
     Crash,
@@ -41,22 +41,27 @@ enum Step {
 /// A request, with its times in Unix milliseconds. It is counted between `sent` and `arrived`.
 struct Request {
     client: &'static str,
-    sent: u64,
+    sent_at_ms: u64,
     /// At the upstream.
-    arrived: Option<u64>,
-    is_pending: bool,
+    upstream_arrival_ms: Option<u64>,
+    is_in_flight: bool,
 }
 
 type Requests = Arc<Mutex<Vec<Request>>>;
 
 /// Sends requests to one node for as long as it is polled.
-async fn traffic(address: SocketAddr, arrivals: Arrivals, requests: Requests, mut random: StdRng) {
-    static NUMBERS: AtomicU64 = AtomicU64::new(0);
+async fn send_requests_forever(
+    address: SocketAddr,
+    arrivals: RequestArrivalTimes,
+    requests: Requests,
+    mut random: StdRng,
+) {
+    static NEXT_REQUEST_ID: AtomicU64 = AtomicU64::new(0);
     loop {
         tokio::time::sleep(Duration::from_millis(random.random_range(10..120))).await;
         let (at, number) = (
             random.random_range(0..CLIENTS.len()),
-            NUMBERS.fetch_add(1, Relaxed),
+            NEXT_REQUEST_ID.fetch_add(1, Relaxed),
         );
         let plan = PLANS[(at + usize::from(random.random_bool(0.2))) % PLANS.len()];
         let Ok(mut connection) = RawConnection::open(address).await else {
@@ -64,24 +69,24 @@ async fn traffic(address: SocketAddr, arrivals: Arrivals, requests: Requests, mu
         };
         let index = {
             let mut requests = requests.lock().expect("no holder panics");
-            let (client, sent) = (CLIENTS[at], clock::now());
+            let (client, sent) = (CLIENTS[at], clock::now_unix_ms());
             requests.push(Request {
                 client,
-                sent,
-                arrived: None,
-                is_pending: true,
+                sent_at_ms: sent,
+                upstream_arrival_ms: None,
+                is_in_flight: true,
             });
             requests.len() - 1
         };
         let headers = format!("{REQUEST_ID_HEADER}: {number}\r\nx-plan: {plan}\r\n");
         let _ = connection.get("", CLIENTS[at], &headers).await;
         let request = &mut requests.lock().expect("no holder panics")[index];
-        (request.arrived, request.is_pending) = (arrivals.take(number), false);
+        (request.upstream_arrival_ms, request.is_in_flight) = (arrivals.take_arrival_ms(number), false);
     }
 }
 
 /// Returns a configuration whose rule has random limits and tiers.
-fn plans(random: &mut StdRng, has_snapshots: bool) -> String {
+fn random_plans_config(random: &mut StdRng, has_snapshots: bool) -> String {
     let mut tiers = Vec::new();
     for plan in &PLANS[1..] {
         let limit = random.random_range(5..60);
@@ -120,46 +125,50 @@ struct Run {
     has_snapshots: bool,
     requests: Requests,
     /// Windows that began by this time may be marked.
-    disturbed_until: u64,
-    history: Vec<String>,
+    reports_incomplete_until_ms: u64,
+    step_log: Vec<String>,
     /// The exports that were complete, those among them of a finished window, and those that were marked.
-    tally: [u32; 3],
+    export_counts_by_outcome: [u32; 3],
 }
 
 impl Run {
     async fn apply(&mut self, step: Step) {
         let (at, limit) = (self.random.random_range(0..3), self.random.random_range(3..80));
         let client = CLIENTS[self.random.random_range(0..CLIENTS.len())];
-        self.history.push(format!("{} {step:?} on {at}", clock::now()));
+        self.step_log
+            .push(format!("{} {step:?} on {at}", clock::now_unix_ms()));
         match step {
             Step::EditPlans => {
-                let plans = plans(&mut self.random, self.has_snapshots);
-                self.cluster.configure(&plans);
-                self.history.push(plans);
+                let plans = random_plans_config(&mut self.random, self.has_snapshots);
+                self.cluster.write_config(&plans);
+                self.step_log.push(plans);
                 // The other nodes follow with their next reload or restart.
                 self.cluster.nodes[at].reload();
             }
             Step::Reload => self.cluster.nodes.iter().for_each(Node::reload),
-            Step::ChangeRule => {
+            Step::OverrideRuleLimits => {
                 let commands = [
                     format!("set plan {limit}/6s"),
                     format!("set plan {limit}/second --for 3s"),
                     format!("set plan {limit}/minute"),
                     "unset plan".to_owned(),
                 ];
-                self.change(at, &commands).await;
+                self.run_random_limit_command(at, &commands).await;
             }
-            Step::ChangeClient => {
+            Step::OverrideClientLimits => {
                 let commands = [
                     format!("set plan {limit}/6s --client {client}"),
                     format!("unset plan --client {client}"),
                     format!("ban plan {client} --for 2s"),
                     format!("reset plan {client}"),
                 ];
-                self.change(at, &commands).await;
+                self.run_random_limit_command(at, &commands).await;
             }
             Step::EndPeriod => {
-                clock::wait_until_ms(Window::current(PERIOD).next().start + SETTLING_MILLIS).await;
+                clock::wait_until_ms(
+                    Window::current(WINDOW_LENGTH).next().start_ms + REPORT_INCOMPLETE_GRACE_MS,
+                )
+                .await;
             }
             Step::Restart => self.restart(&[at], false).await,
             Step::Crash => self.restart(&[at], true).await,
@@ -168,23 +177,23 @@ impl Run {
         }
         let is_fault = matches!(step, Step::Crash | Step::StopAll | Step::CrashAll);
         if is_fault {
-            self.disturbed_until = u64::MAX;
+            self.reports_incomplete_until_ms = u64::MAX;
         }
         for at in 0..3 {
-            self.check(at, "current").await;
-            self.check(at, "previous").await;
+            self.check_usage_export(at, "current").await;
+            self.check_usage_export(at, "previous").await;
         }
         if is_fault {
-            self.disturbed_until = clock::now();
+            self.reports_incomplete_until_ms = clock::now_unix_ms();
         }
     }
 
     /// Runs one of `commands`. The current plans can make it invalid.
-    async fn change(&mut self, at: usize, commands: &[String]) {
+    async fn run_random_limit_command(&mut self, at: usize, commands: &[String]) {
         let command = commands.choose(&mut self.random).expect("there are commands");
         let args: Vec<_> = ["limits"].into_iter().chain(command.split(' ')).collect();
-        let output = binary::run_with_admin(self.cluster.nodes[at].admin(), &args).await;
-        self.history.push(format!("{command}: {}", output.status));
+        let output = binary::run_weir_with_admin(self.cluster.nodes[at].admin_address(), &args).await;
+        self.step_log.push(format!("{command}: {}", output.status));
     }
 
     async fn restart(&mut self, nodes: &[usize], is_crash: bool) {
@@ -202,36 +211,37 @@ impl Run {
     }
 
     /// Compares an export of the node `at` with the upstream's count.
-    async fn check(&mut self, at: usize, which: &str) {
+    async fn check_usage_export(&mut self, at: usize, which: &str) {
         let node = &self.cluster.nodes[at];
         let (page, window, began) = wait_until("an export has the peers' counts", DEADLINE, async || {
-            let (began, mut window) = (clock::now(), Window::current(PERIOD));
+            let (began, mut window) = (clock::now_unix_ms(), Window::current(WINDOW_LENGTH));
             let page = node
-                .json(&format!("/v1/usage?rule=plan&period=6s&window={which}"))
+                .fetch_admin_json(&format!("/v1/usage?rule=plan&period=6s&window={which}"))
                 .await?;
             // The window must be known, and a busy machine can delay a peer's answer.
             if window.remaining_ms() == 0 || page["warnings"].to_string().contains("export again") {
                 return Err(page.to_string());
             }
-            window.start -= if which == "previous" { window.length } else { 0 };
+            window.start_ms -= if which == "previous" { window.length_ms } else { 0 };
             Ok((page, window, began))
         })
         .await;
         let context = || {
             format!(
                 "{which} window {window:?} on {at} at {began}: {page}\n{}",
-                self.history.join("\n")
+                self.step_log.join("\n")
             )
         };
         if page["complete"] != true {
-            let is_settling = which == "previous" && began < window.next().start + SETTLING_MILLIS;
+            let is_settling =
+                which == "previous" && began < window.next().start_ms + REPORT_INCOMPLETE_GRACE_MS;
             let is_explained = is_settling && page["warnings"].as_array().is_some_and(|all| all.len() == 1);
             assert!(
-                is_explained || window.start <= self.disturbed_until,
+                is_explained || window.start_ms <= self.reports_incomplete_until_ms,
                 "marked without a fault: {}",
                 context()
             );
-            self.tally[2] += u32::from(!is_explained);
+            self.export_counts_by_outcome[2] += u32::from(!is_explained);
             return;
         }
         let mut exported = BTreeMap::<&str, u64>::new();
@@ -243,7 +253,7 @@ impl Run {
         for client in CLIENTS {
             let (used, (least, most)) = (
                 exported.remove(client).unwrap_or(0),
-                self.served(client, window, began),
+                self.expected_hits_range(client, window, began),
             );
             assert!(
                 (least..=most).contains(&used),
@@ -252,33 +262,38 @@ impl Run {
             );
         }
         assert!(exported.is_empty(), "unknown clients: {}", context());
-        self.tally[0] += 1;
-        self.tally[1] += u32::from(which == "previous");
+        self.export_counts_by_outcome[0] += 1;
+        self.export_counts_by_outcome[1] += u32::from(which == "previous");
     }
 
     /// Returns the hits of `client` in `window` that an export must and may have. They differ only by the requests that were in
     /// flight at a boundary of the window, or since the export `began`.
-    fn served(&self, client: &str, window: Window, began: u64) -> (u64, u64) {
-        let (start, end, mut counts) = (window.start, window.next().start, (0, 0));
+    fn expected_hits_range(&self, client: &str, window: Window, began: u64) -> (u64, u64) {
+        let (start, end, mut counts) = (window.start_ms, window.next().start_ms, (0, 0));
         let requests = self.requests.lock().expect("no holder panics");
-        for it in requests.iter().filter(|it| it.client == client && it.sent < end) {
-            counts.0 += u64::from(it.sent >= start && it.arrived.is_some_and(|at| at < end.min(began)));
-            counts.1 += u64::from(it.is_pending || it.arrived.is_some_and(|at| at >= start));
+        for it in requests
+            .iter()
+            .filter(|it| it.client == client && it.sent_at_ms < end)
+        {
+            counts.0 += u64::from(
+                it.sent_at_ms >= start && it.upstream_arrival_ms.is_some_and(|at| at < end.min(began)),
+            );
+            counts.1 += u64::from(it.is_in_flight || it.upstream_arrival_ms.is_some_and(|at| at >= start));
         }
         counts
     }
 }
 
-async fn run(seed: u64) {
+async fn run_random_scenario(seed: u64) {
     let (mut random, has_snapshots) = (StdRng::seed_from_u64(seed), seed % 4 < 2);
     let (folder, key) = (
         tempfile::tempdir().expect("a directory"),
-        binary::run(&["keygen"]).stdout,
+        binary::run_weir(&["keygen"]).stdout,
     );
     let mut builder = Cluster::with_limit(1)
-        .unlimited()
-        .workers(1)
-        .config(&plans(&mut random, has_snapshots));
+        .without_rate_limit()
+        .worker_threads(1)
+        .config_yaml(&random_plans_config(&mut random, has_snapshots));
     for at in 0..3 {
         let key = (
             "WEIR_GOSSIP_KEY".to_owned(),
@@ -298,9 +313,9 @@ async fn run(seed: u64) {
     }
     let (cluster, requests) = (builder.start().await, Requests::default());
     let mut senders = tokio::task::JoinSet::new();
-    for address in cluster.addresses() {
+    for address in cluster.proxy_addresses() {
         let random = StdRng::seed_from_u64(random.random());
-        senders.spawn(traffic(
+        senders.spawn(send_requests_forever(
             address,
             cluster.upstream.arrivals(),
             Arc::clone(&requests),
@@ -310,8 +325,8 @@ async fn run(seed: u64) {
     let mut steps = [
         Step::EditPlans,
         Step::Reload,
-        Step::ChangeRule,
-        Step::ChangeClient,
+        Step::OverrideRuleLimits,
+        Step::OverrideClientLimits,
         Step::Restart,
     ]
     .repeat(4);
@@ -329,9 +344,9 @@ async fn run(seed: u64) {
         has_snapshots,
         requests,
         // The first start cannot be told from a restart without snapshots.
-        disturbed_until: clock::now(),
-        history: vec![format!("WEIR_SEED={seed}")],
-        tally: [0; 3],
+        reports_incomplete_until_ms: clock::now_unix_ms(),
+        step_log: vec![format!("WEIR_SEED={seed}")],
+        export_counts_by_outcome: [0; 3],
     };
     for step in [Step::EndPeriod]
         .into_iter()
@@ -340,8 +355,8 @@ async fn run(seed: u64) {
     {
         run.apply(step).await;
     }
-    let [complete, finished, marked] = run.tally;
-    let served = CLIENTS.map(|client| run.cluster.upstream.count(client));
+    let [complete, finished, marked] = run.export_counts_by_outcome;
+    let served = CLIENTS.map(|client| run.cluster.upstream.request_count(client));
     println!(
         "seed {seed}: {complete} complete exports, {finished} of finished windows, {marked} marked; served {served:?}"
     );
@@ -359,6 +374,6 @@ async fn an_export_equals_the_upstreams_count_or_is_marked_incomplete() {
     let (first, count) = (variable("WEIR_SEED", 1), variable("WEIR_SCHEDULES", count));
     // A run mostly waits for the clock, but its nodes stall if too many share the machine.
     for seeds in Vec::from_iter(first..first + count).chunks(2) {
-        futures_util::future::join_all(seeds.iter().map(|seed| run(*seed))).await;
+        futures_util::future::join_all(seeds.iter().map(|seed| run_random_scenario(*seed))).await;
     }
 }

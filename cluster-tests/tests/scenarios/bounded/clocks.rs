@@ -2,31 +2,33 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{CLOCK_SKEW_MAX, RECOVERY_WINDOWS_MAX, check_tally, cluster};
-use cluster_tests::host::clock::{now, skewed_clock_env, wait_until_ms};
+use cluster_tests::cluster::bounded::{
+    CLOCK_SKEW_MAX, RECOVERY_WINDOWS_MAX, bounded_cluster_builder, verified_admitted_count,
+};
+use cluster_tests::host::clock::{now_unix_ms, skewed_clock_env, wait_until_ms};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 use hyper::StatusCode;
 
 const WINDOW: Duration = Duration::from_secs(6);
-const LIMIT: u64 = 100;
+const HIT_LIMIT: u64 = 100;
 
 #[tokio::test]
 async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
     cluster_tests::require!(FakeTime);
-    let cluster = cluster(LIMIT, WINDOW)
+    let cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW)
         .environment(1, skewed_clock_env(0.2))
         .environment(2, skewed_clock_env(-0.2))
         .start()
         .await;
     let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     let tally = flood_two_windows(&cluster, window).await;
-    let _ = check_tally(&cluster, "client", &tally, LIMIT, window);
+    let _ = verified_admitted_count(&cluster, "client", &tally, HIT_LIMIT, window);
     let used = tally
-        .windows()
+        .counts_by_window_start()
         .values()
-        .filter(|count| count.admitted * 100 >= LIMIT * 99);
+        .filter(|count| count.admitted * 100 >= HIT_LIMIT * 99);
     assert!(used.count() >= 1, "no window was used up: {tally:?}");
-    offset_is_seen(&cluster, "b", 100..=300).await;
+    await_clock_offset(&cluster, "b", 100..=300).await;
 }
 
 /// The promise does not hold for such clocks; what must hold is that nothing fails, that an operator sees it, and that
@@ -34,7 +36,7 @@ async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
 #[tokio::test]
 async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
     cluster_tests::require!(FakeTime);
-    let mut cluster = cluster(LIMIT, WINDOW)
+    let mut cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW)
         .environment(1, skewed_clock_env(2.0))
         .start()
         .await;
@@ -46,18 +48,27 @@ async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
     cluster.nodes[1].start();
     cluster.nodes[1].await_ready().await;
     let after = flood_two_windows(&cluster, Window::current(WINDOW).next()).await;
-    for (start, count) in tally.windows().iter().chain(after.windows()) {
+    for (start, count) in tally
+        .counts_by_window_start()
+        .iter()
+        .chain(after.counts_by_window_start())
+    {
         assert!(
-            count.admitted <= 2 * LIMIT,
+            count.admitted <= 2 * HIT_LIMIT,
             "{} in the window at {start}",
             count.admitted
         );
     }
     for node in &mut cluster.nodes {
-        assert!(node.is_running(), "node {} ended:\n{}", node.id(), node.log());
+        assert!(
+            node.is_running(),
+            "node {} ended:\n{}",
+            node.id(),
+            node.read_log()
+        );
     }
     let skew = i64::try_from(CLOCK_SKEW_MAX.as_millis()).expect("a short time");
-    offset_is_seen(&cluster, "b", -3_000..=-skew).await;
+    await_clock_offset(&cluster, "b", -3_000..=-skew).await;
 }
 
 /// Started half a second before a window in which nobody can have a share yet, so that nearly the whole of it and the
@@ -67,14 +78,16 @@ async fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_window
     const WINDOW: Duration = Duration::from_secs(10);
     let window = Window::current(WINDOW).next();
     let skew = u64::try_from(CLOCK_SKEW_MAX.as_millis()).expect("a short time");
-    wait_until_ms(window.start.saturating_sub(skew - 100)).await;
-    let started = now();
-    let cluster = cluster(LIMIT, WINDOW).launch().await;
+    wait_until_ms(window.start_ms.saturating_sub(skew - 100)).await;
+    let started = now_unix_ms();
+    let cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW)
+        .start_without_waiting()
+        .await;
     let mut client = Client::new("client");
     for node in &cluster.nodes {
         let what = format!("node {} serves", node.id());
         wait_until(&what, Duration::from_secs(12), async || {
-            match client.try_get(node.listen()).await {
+            match client.try_get(node.proxy_address()).await {
                 Ok(answer) if answer.status == StatusCode::OK => Ok(()),
                 Ok(answer) => Err(answer.status.to_string()),
                 Err(error) => Err(format!("{error:#}")),
@@ -82,7 +95,7 @@ async fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_window
         })
         .await;
     }
-    let took = now() - started;
+    let took = now_unix_ms() - started;
     println!("served after {took} ms");
     assert!(took <= 12_000, "{took} ms");
 }
@@ -90,19 +103,19 @@ async fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_window
 /// Several times the limit in all windows that the nodes see during `window` and the one after it.
 async fn flood_two_windows(cluster: &Cluster, window: Window) -> Tally {
     let both = Window {
-        length: 2 * window.length,
+        length_ms: 2 * window.length_ms,
         ..window
     };
-    Flood::new("client", cluster.addresses(), both)
-        .pause(Duration::from_millis(16))
+    Flood::new("client", cluster.proxy_addresses(), both)
+        .request_pause(Duration::from_millis(16))
         .run()
         .await
 }
 
-async fn offset_is_seen(cluster: &Cluster, peer: &str, range: std::ops::RangeInclusive<i64>) {
+async fn await_clock_offset(cluster: &Cluster, peer: &str, range: std::ops::RangeInclusive<i64>) {
     let what = format!("node a sees the clock of {peer}");
     wait_until(&what, DEADLINE, async || {
-        let offsets = cluster.nodes[0].clock_offsets().await?;
+        let offsets = cluster.nodes[0].peer_clock_offsets_ms().await?;
         match offsets.iter().find(|(id, _)| id == peer) {
             Some((_, offset)) if range.contains(offset) => Ok(()),
             _ => Err(format!("{offsets:?}")),

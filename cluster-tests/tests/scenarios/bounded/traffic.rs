@@ -3,7 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{RECOVERY_WINDOWS_MAX, assert_limit_used, check_tally, cluster};
+use cluster_tests::cluster::bounded::{
+    RECOVERY_WINDOWS_MAX, assert_limit_used, bounded_cluster_builder, verified_admitted_count,
+};
 use cluster_tests::{Client, Cluster, Flood, Tally};
 use hyper::StatusCode;
 use rand::rngs::StdRng;
@@ -13,45 +15,54 @@ const WINDOW: Duration = Duration::from_secs(6);
 const LIMIT: u64 = 100;
 
 /// Thirty times the limit: in one window even a busy machine asks for all of it.
-const OFFERED: usize = 3_000;
+const OFFERED_REQUEST_COUNT: usize = 3_000;
 
 /// The burst begins in the very millisecond in which the window does, when no node has decided yet.
 #[tokio::test]
 async fn a_burst_at_the_start_of_a_window_over_all_nodes_is_admitted_up_to_the_limit() {
-    let cluster = cluster(LIMIT, WINDOW).start().await;
-    let nodes = cluster.addresses();
-    assert_limit_used(offer(&cluster, LIMIT, "burst", nodes, 120, OFFERED).await, LIMIT);
+    let cluster = bounded_cluster_builder(LIMIT, WINDOW).start().await;
+    let nodes = cluster.proxy_addresses();
+    assert_limit_used(
+        flood_and_count_admitted(&cluster, LIMIT, "burst", nodes, 120, OFFERED_REQUEST_COUNT).await,
+        LIMIT,
+    );
 }
 
 #[tokio::test]
 async fn the_whole_limit_is_there_for_whoever_asks_one_node_only() {
-    let cluster = cluster(LIMIT, WINDOW).start().await;
-    let one = cluster.addresses()[..1].to_vec();
-    assert_limit_used(offer(&cluster, LIMIT, "loyal", one, 6, OFFERED).await, LIMIT);
+    let cluster = bounded_cluster_builder(LIMIT, WINDOW).start().await;
+    let one = cluster.proxy_addresses()[..1].to_vec();
+    assert_limit_used(
+        flood_and_count_admitted(&cluster, LIMIT, "loyal", one, 6, OFFERED_REQUEST_COUNT).await,
+        LIMIT,
+    );
 }
 
 /// The first node gets four of seven requests, the second two, the third one.
 #[tokio::test]
 async fn skewed_traffic_is_admitted_up_to_the_limit() {
-    let cluster = cluster(LIMIT, WINDOW).start().await;
-    let [a, b, c] = cluster.addresses()[..] else {
+    let cluster = bounded_cluster_builder(LIMIT, WINDOW).start().await;
+    let [a, b, c] = cluster.proxy_addresses()[..] else {
         panic!("three nodes");
     };
     let skewed = vec![a, b, a, c, a, b, a];
-    assert_limit_used(offer(&cluster, LIMIT, "skewed", skewed, 14, OFFERED).await, LIMIT);
+    assert_limit_used(
+        flood_and_count_admitted(&cluster, LIMIT, "skewed", skewed, 14, OFFERED_REQUEST_COUNT).await,
+        LIMIT,
+    );
 }
 
 /// What three nodes do, ten do as well: evenly loaded, by rank (Zipf), and one alone.
 #[tokio::test]
 async fn ten_nodes_admit_the_whole_limit_however_requests_are_spread() {
     const LIMIT: u64 = 200;
-    let cluster = cluster(LIMIT, WINDOW)
-        .nodes(10)
-        .workers(1)
+    let cluster = bounded_cluster_builder(LIMIT, WINDOW)
+        .node_count(10)
+        .worker_threads(1)
         .args(&["--max-keys", "10000"])
         .start()
         .await;
-    let even = cluster.addresses();
+    let even = cluster.proxy_addresses();
     let by_rank = even
         .iter()
         .enumerate()
@@ -59,14 +70,17 @@ async fn ten_nodes_admit_the_whole_limit_however_requests_are_spread() {
     let by_rank = by_rank.collect();
     let one = vec![even[9]];
     for (identity, nodes) in [("even", even), ("by rank", by_rank), ("one", one)] {
-        assert_limit_used(offer(&cluster, LIMIT, identity, nodes, 30, 4_000).await, LIMIT);
+        assert_limit_used(
+            flood_and_count_admitted(&cluster, LIMIT, identity, nodes, 30, 4_000).await,
+            LIMIT,
+        );
     }
 }
 
 /// Of a limit of 5, two nodes hold two rights and one holds one: whoever asks finds all five all the same.
 #[tokio::test]
 async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_are_asked() {
-    let cluster = cluster(5, WINDOW).start().await;
+    let cluster = bounded_cluster_builder(5, WINDOW).start().await;
     let mut rng = StdRng::seed_from_u64(5);
     let in_turn: Vec<usize> = (0..15).map(|turn| turn % 3).collect();
     let at_random: Vec<usize> = (0..15).map(|_| rng.random_range(0..3)).collect();
@@ -81,12 +95,12 @@ async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_ar
     let mut window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     for (number, order) in orders.into_iter().enumerate() {
         // No client meets the end of its window.
-        if window.remaining_ms() < window.length / 2 {
+        if window.remaining_ms() < window.length_ms / 2 {
             window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
         }
         let identity = format!("client {number}");
-        let tally = sequence(&cluster, &identity, &order).await;
-        let admitted = check_tally(&cluster, &identity, &tally, 5, window);
+        let tally = send_in_node_order(&cluster, &identity, &order).await;
+        let admitted = verified_admitted_count(&cluster, &identity, &tally, 5, window);
         assert_eq!(admitted, 5, "to {identity}, at nodes {order:?}");
     }
 }
@@ -94,14 +108,18 @@ async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_ar
 /// A denial is known by all as soon as everything is spent: the last of many is denied like the first.
 #[tokio::test]
 async fn what_was_spent_elsewhere_is_denied_everywhere() {
-    let cluster = cluster(5, WINDOW).start().await;
+    let cluster = bounded_cluster_builder(5, WINDOW).start().await;
     let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
-    let tally = sequence(&cluster, "client", &[0; 5]).await;
-    assert_eq!(check_tally(&cluster, "client", &tally, 5, window), 5);
+    let tally = send_in_node_order(&cluster, "client", &[0; 5]).await;
+    assert_eq!(verified_admitted_count(&cluster, "client", &tally, 5, window), 5);
     let mut client = Client::new("client");
     for node in &cluster.nodes {
         let answer = client.get(node).await;
-        assert_eq!(answer.window(), Some(window.start), "still the same window");
+        assert_eq!(
+            answer.window_start_ms(),
+            Some(window.start_ms),
+            "still the same window"
+        );
         assert_eq!(
             answer.status,
             StatusCode::TOO_MANY_REQUESTS,
@@ -113,7 +131,7 @@ async fn what_was_spent_elsewhere_is_denied_everywhere() {
 
 /// Sends `requests` requests over `clients` connections to `nodes` from the start of a window, and gives how many were
 /// admitted.
-async fn offer(
+async fn flood_and_count_admitted(
     cluster: &Cluster,
     limit: u64,
     identity: &str,
@@ -126,14 +144,14 @@ async fn offer(
         .await
         .next();
     let flood = Flood::new(identity, nodes, window)
-        .clients(clients)
-        .requests(requests);
+        .client_count(clients)
+        .requests_max(requests);
     let tally = flood.run().await;
-    check_tally(cluster, identity, &tally, limit, window)
+    verified_admitted_count(cluster, identity, &tally, limit, window)
 }
 
 /// One request after the other, at the nodes that `order` names.
-async fn sequence(cluster: &Cluster, identity: &str, order: &[usize]) -> Tally {
+async fn send_in_node_order(cluster: &Cluster, identity: &str, order: &[usize]) -> Tally {
     let mut client = Client::new(identity);
     let mut tally = Tally::default();
     for &node in order {

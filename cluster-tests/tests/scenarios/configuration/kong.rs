@@ -9,42 +9,47 @@ use hyper::StatusCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-const KONG: &str = include_str!("../../../../docs/examples/kong.yml");
-const CONVERTED: &str = include_str!("../../../../docs/examples/from-kong.yaml");
+const KONG_EXAMPLE_YAML: &str = include_str!("../../../../docs/examples/kong.yml");
+const CONVERTED_KONG_YAML: &str = include_str!("../../../../docs/examples/from-kong.yaml");
 
 /// Enough of a minute for a run, so that all of it falls in one window.
-const RUN: u64 = 25_000;
+const TEST_TIME_BUDGET_MS: u64 = 25_000;
 
-async fn with_time_in_the_minute() {
+async fn await_window_with_time_left() {
     let minute = Window::current(Duration::from_secs(60));
-    if minute.remaining_ms() < RUN {
+    if minute.remaining_ms() < TEST_TIME_BUDGET_MS {
         minute.next().await_start().await;
     }
 }
 
 /// `GET path` through the nodes in turn; before the next, every node knows of what `rule` admitted, if one is given.
-async fn ask(cluster: &Cluster, path: &str, count: usize, rule: Option<&str>) -> Vec<HttpResponse> {
+async fn get_round_robin(
+    cluster: &Cluster,
+    path: &str,
+    count: usize,
+    rule: Option<&str>,
+) -> Vec<HttpResponse> {
     let mut answers = Vec::new();
     let mut admitted = 0;
     for turn in 0..count {
         let node = &cluster.nodes[turn % cluster.nodes.len()];
-        let answer = fetch(node.listen(), path).await.expect("an answer comes");
+        let answer = fetch(node.proxy_address(), path).await.expect("an answer comes");
         admitted += u64::from(answer.status == StatusCode::OK);
         answers.push(answer);
         if let Some(rule) = rule {
-            all_know(cluster, rule, admitted).await;
+            await_hits_on_all_nodes(cluster, rule, admitted).await;
         }
     }
     answers
 }
 
-async fn all_know(cluster: &Cluster, rule: &str, admitted: u64) {
+async fn await_hits_on_all_nodes(cluster: &Cluster, rule: &str, admitted: u64) {
     wait_until(
         &format!("every node knows {admitted} hits"),
         DEADLINE,
         async || {
             for node in &cluster.nodes {
-                let view = node.json("/v1/limits?limit=1000").await?;
+                let view = node.fetch_admin_json("/v1/limits?limit=1000").await?;
                 let limits = view["limits"].as_array().ok_or("no limits")?;
                 let of_rule = limits.iter().filter(|limit| limit["rule"] == rule);
                 let totals: Vec<_> = of_rule.map(|limit| limit["total"].as_u64()).collect();
@@ -58,27 +63,27 @@ async fn all_know(cluster: &Cluster, rule: &str, admitted: u64) {
     .await;
 }
 
-fn admitted(answers: &[HttpResponse]) -> usize {
+fn admitted_count(answers: &[HttpResponse]) -> usize {
     answers
         .iter()
         .filter(|answer| answer.status == StatusCode::OK)
         .count()
 }
 
-fn field<'a>(answer: &'a HttpResponse, name: &str) -> Option<&'a str> {
+fn header_value<'a>(answer: &'a HttpResponse, name: &str) -> Option<&'a str> {
     answer.headers.get(name)?.to_str().ok()
 }
 
 #[tokio::test]
 async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis() {
-    let cluster = Cluster::with_kong(KONG).start().await;
-    with_time_in_the_minute().await;
+    let cluster = Cluster::with_kong_config(KONG_EXAMPLE_YAML).start().await;
+    await_window_with_time_left().await;
 
-    let local = ask(&cluster, "/foo/headers", 20, None).await;
-    assert_eq!(admitted(&local), 15, "5 on each node");
+    let local = get_round_robin(&cluster, "/foo/headers", 20, None).await;
+    assert_eq!(admitted_count(&local), 15, "5 on each node");
 
-    let shared = ask(&cluster, "/foo-redis/headers", 20, Some("foo-redis")).await;
-    assert_eq!(admitted(&shared), 5, "5 on all of them");
+    let shared = get_round_robin(&cluster, "/foo-redis/headers", 20, Some("foo-redis")).await;
+    assert_eq!(admitted_count(&shared), 5, "5 on all of them");
 
     let (first, last) = (&shared[0], &shared[19]);
     for (name, value) in [
@@ -89,17 +94,21 @@ async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis
         ("demo", "injected-by-kong"),
         ("via", "1.1 weir"),
     ] {
-        assert_eq!(field(first, name), Some(value), "{name}");
+        assert_eq!(header_value(first, name), Some(value), "{name}");
     }
     assert!(
-        field(first, "x-weir-upstream-latency").is_some() && field(first, "x-weir-proxy-latency").is_some()
+        header_value(first, "x-weir-upstream-latency").is_some()
+            && header_value(first, "x-weir-proxy-latency").is_some()
     );
 
     assert_eq!(last.status, StatusCode::TOO_MANY_REQUESTS);
-    assert_eq!(field(last, "x-ratelimit-remaining-minute"), Some("0"));
-    assert_eq!(field(last, "retry-after"), field(last, "ratelimit-reset"));
+    assert_eq!(header_value(last, "x-ratelimit-remaining-minute"), Some("0"));
     assert_eq!(
-        field(last, "demo"),
+        header_value(last, "retry-after"),
+        header_value(last, "ratelimit-reset")
+    );
+    assert_eq!(
+        header_value(last, "demo"),
         Some("injected-by-kong"),
         "as Kong has it on its own answers"
     );
@@ -109,7 +118,7 @@ async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis
         "{body}"
     );
 
-    let written = as_written(cluster.nodes[0].listen(), "/foo").await;
+    let written = fetch_raw_response(cluster.nodes[0].proxy_address(), "/foo").await;
     for line in [
         "X-RateLimit-Limit-Minute: 5",
         "RateLimit-Remaining: 0",
@@ -121,7 +130,7 @@ async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis
 }
 
 /// The answer to `GET path`, byte for byte.
-async fn as_written(address: SocketAddr, path: &str) -> String {
+async fn fetch_raw_response(address: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(address).await.expect("the node listens");
     let request = format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.expect("it is sent");
@@ -140,10 +149,13 @@ fn the_tutorials_file_is_converted_to_the_documented_one_which_passes_the_check(
         &["convert", "kong", kong, "--output", converted][..],
         &["check", "--config", converted],
     ] {
-        let ended = binary::run(args);
+        let ended = binary::run_weir(args);
         assert!(ended.status.success(), "{args:?}: {ended:?}");
     }
-    assert_eq!(std::fs::read_to_string(&path).expect("it was written"), CONVERTED);
+    assert_eq!(
+        std::fs::read_to_string(&path).expect("it was written"),
+        CONVERTED_KONG_YAML
+    );
 }
 
 #[test]
@@ -165,19 +177,19 @@ fn a_converted_file_refers_to_secrets_and_escapes_literal_text() {
 
 #[tokio::test]
 async fn the_flag_replaces_the_policy_and_a_changed_file_is_taken_up() {
-    let mut cluster = Cluster::with_kong(KONG)
+    let mut cluster = Cluster::with_kong_config(KONG_EXAMPLE_YAML)
         .args(&["--sync-mode", "gossip"])
         .start()
         .await;
-    with_time_in_the_minute().await;
-    let shared = ask(&cluster, "/foo", 9, Some("foo")).await;
-    assert_eq!(admitted(&shared), 5);
+    await_window_with_time_left().await;
+    let shared = get_round_robin(&cluster, "/foo", 9, Some("foo")).await;
+    assert_eq!(admitted_count(&shared), 5);
 
-    cluster.configure_kong(&KONG.replace("paths: [/foo]", "paths: [/bar]"));
+    cluster.write_kong_config(&KONG_EXAMPLE_YAML.replace("paths: [/foo]", "paths: [/bar]"));
     let node = &mut cluster.nodes[0];
     node.reload();
     wait_until("the new path is served", DEADLINE, async || {
-        let status = fetch(node.listen(), "/bar")
+        let status = fetch(node.proxy_address(), "/bar")
             .await
             .map_err(|error| format!("{error:#}"))?
             .status;
@@ -190,7 +202,7 @@ async fn the_flag_replaces_the_policy_and_a_changed_file_is_taken_up() {
     })
     .await;
     assert_eq!(
-        fetch(node.listen(), "/foo").await.unwrap().status,
+        fetch(node.proxy_address(), "/foo").await.unwrap().status,
         StatusCode::NOT_FOUND
     );
 }

@@ -7,67 +7,71 @@ use cluster_tests::clients::load_balancer::LoadBalancer;
 use cluster_tests::clients::traffic::{ClientKind, Traffic};
 use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
 
-const METRIC: &str = "weir_config_reloads_total";
+const RELOADS_METRIC: &str = "weir_config_reloads_total";
 
 #[tokio::test]
 async fn sighup_puts_a_valid_file_in_force_and_any_other_changes_nothing() {
     let headers = |hidden: bool| format!("limits:\n  hide_headers: {hidden}\n");
     let cluster = Cluster::with_limit(10)
-        .nodes(1)
-        .config(&headers(false))
+        .node_count(1)
+        .config_yaml(&headers(false))
         .start()
         .await;
     let node = &cluster.nodes[0];
     let mut client = Client::new("client");
-    assert_eq!(client.get(node).await.remaining(), Some(9));
+    assert_eq!(client.get(node).await.remaining_hits(), Some(9));
 
-    cluster.configure("limits:\n  hide_haeders: true\n  overflow: maybe\n");
-    reloaded(node, "refused", 1).await;
+    cluster.write_config("limits:\n  hide_haeders: true\n  overflow: maybe\n");
+    reload_and_await_outcome(node, "refused", 1).await;
     for error in [
         "weir.yaml:2:3: limits.hide_haeders: ",
         "weir.yaml:3:13: limits.overflow: ",
     ] {
         node.await_log(error).await;
     }
-    assert_eq!(client.get(node).await.remaining(), Some(8));
+    assert_eq!(client.get(node).await.remaining_hits(), Some(8));
 
-    cluster.configure(&format!("{}sync:\n  tick: 77ms\n", headers(true)));
-    reloaded(node, "refused", 2).await;
+    cluster.write_config(&format!("{}sync:\n  tick: 77ms\n", headers(true)));
+    reload_and_await_outcome(node, "refused", 2).await;
     let refusal = "changing `sync.tick` requires a restart";
     node.await_log(refusal).await;
-    assert_eq!(client.get(node).await.remaining(), Some(7));
+    assert_eq!(client.get(node).await.remaining_hits(), Some(7));
 
-    cluster.configure(&headers(true));
-    reloaded(node, "applied", 1).await;
-    assert_eq!(client.get(node).await.remaining(), None);
+    cluster.write_config(&headers(true));
+    reload_and_await_outcome(node, "applied", 1).await;
+    assert_eq!(client.get(node).await.remaining_hits(), None);
 
-    cluster.configure(&headers(false));
-    reloaded(node, "applied", 2).await;
-    assert_eq!(client.get(node).await.remaining(), Some(5), "counts are kept");
+    cluster.write_config(&headers(false));
+    reload_and_await_outcome(node, "applied", 2).await;
+    assert_eq!(
+        client.get(node).await.remaining_hits(),
+        Some(5),
+        "counts are kept"
+    );
 }
 
 #[tokio::test]
 async fn peers_hear_that_a_node_has_another_configuration_now() {
     let cluster = Cluster::with_limit(10)
-        .nodes(2)
-        .config("limits:\n  ipv4_prefix: 32\n")
+        .node_count(2)
+        .config_yaml("limits:\n  ipv4_prefix: 32\n")
         .start()
         .await;
     let [a, b] = &cluster.nodes[..] else {
         panic!("a cluster of two")
     };
-    agree(a, b, true).await;
-    cluster.configure("limits:\n  ipv4_prefix: 24\n");
-    reloaded(a, "applied", 1).await;
-    agree(a, b, false).await;
-    reloaded(b, "applied", 1).await;
-    agree(a, b, true).await;
+    await_config_agreement(a, b, true).await;
+    cluster.write_config("limits:\n  ipv4_prefix: 24\n");
+    reload_and_await_outcome(a, "applied", 1).await;
+    await_config_agreement(a, b, false).await;
+    reload_and_await_outcome(b, "applied", 1).await;
+    await_config_agreement(a, b, true).await;
 }
 
 #[tokio::test]
 async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_change_nothing() {
     const RELOADS: u32 = 100;
-    const IDENTITY: &str = Traffic::IDENTITY;
+    const IDENTITY: &str = Traffic::CLIENT_IDENTITY;
     let edition = |number: u32| {
         let hidden = number % 2 == 1;
         // What counts is the same in all of them.
@@ -77,9 +81,9 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
         );
         format!("limits: {{hide_headers: {hidden}}}\n{rule}")
     };
-    let builder = Cluster::with_limit(1).unlimited().nodes(1);
+    let builder = Cluster::with_limit(1).without_rate_limit().node_count(1);
     let mut cluster = builder
-        .config(&edition(0))
+        .config_yaml(&edition(0))
         .args(&["--epsilon", "0"])
         .start()
         .await;
@@ -89,18 +93,18 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
     while applied < RELOADS {
         // One file of ten is broken.
         let (outcome, count) = if (applied + refused) % 10 == 9 {
-            cluster.configure(&format!("{}routes: nowhere\n", edition(applied + 1)));
+            cluster.write_config(&format!("{}routes: nowhere\n", edition(applied + 1)));
             refused += 1;
             ("refused", refused)
         } else {
             applied += 1;
-            cluster.configure(&edition(applied));
+            cluster.write_config(&edition(applied));
             ("applied", applied)
         };
-        reloaded(&cluster.nodes[0], outcome, count).await;
+        reload_and_await_outcome(&cluster.nodes[0], outcome, count).await;
         traffic.await_more_responses(20).await;
     }
-    let answered = traffic.answered();
+    let answered = traffic.answered_count();
     let seen = traffic.stop().await;
     println!(
         "{applied} reloads and {refused} refused ones under load: {answered} requests answered, 0 failed"
@@ -108,19 +112,22 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
     for (kind, seen) in &seen {
         println!(
             "  {kind:?}: {} requests, {} connections",
-            seen.answered(),
-            seen.connections()
+            seen.answered_count(),
+            seen.opened_connection_count()
         );
         // No connection was closed for it.
         assert!(
-            *kind == ClientKind::NewConnection || seen.connections() == 3,
+            *kind == ClientKind::NewConnection || seen.opened_connection_count() == 3,
             "{kind:?}"
         );
     }
-    let all = seen.iter().map(|(_, seen)| seen.answered()).sum::<u64>();
-    assert_eq!(cluster.upstream.count(IDENTITY), all);
+    let all = seen.iter().map(|(_, seen)| seen.answered_count()).sum::<u64>();
+    assert_eq!(cluster.upstream.request_count(IDENTITY), all);
     let node = &mut cluster.nodes[0];
-    let limits = node.json("/v1/limits").await.expect("the admin API answers");
+    let limits = node
+        .fetch_admin_json("/v1/limits")
+        .await
+        .expect("the admin API answers");
     assert_eq!(limits["limits"][0]["total"], all, "no count is lost: {limits}");
     assert!(node.is_running());
 }
@@ -140,53 +147,56 @@ async fn a_file_that_changes_is_taken_up_where_that_was_asked_for() {
     publish(1, "limits: {hide_headers: false}\n");
     symlink("..data/weir.yaml", at("weir.yaml")).expect("it is writable");
     let file = at("weir.yaml").display().to_string();
-    let builder = Cluster::with_limit(1_000).nodes(1);
+    let builder = Cluster::with_limit(1_000).node_count(1);
     let cluster = builder
         .args(&["--config", &file, "--reload-interval", "1s"])
         .start()
         .await;
     let node = &cluster.nodes[0];
     let mut client = Client::new("client");
-    assert_eq!(client.get(node).await.remaining(), Some(999));
+    assert_eq!(client.get(node).await.remaining_hits(), Some(999));
 
     publish(2, "limits: {hide_headers: true}\n");
-    counted(node, "applied", 1).await;
-    assert_eq!(client.get(node).await.remaining(), None);
+    await_reload_count(node, "applied", 1).await;
+    assert_eq!(client.get(node).await.remaining_hits(), None);
     publish(3, "limits: {hide_headers: perhaps}\n");
-    counted(node, "refused", 1).await;
-    assert_eq!(client.get(node).await.remaining(), None);
+    await_reload_count(node, "refused", 1).await;
+    assert_eq!(client.get(node).await.remaining_hits(), None);
     publish(4, "limits: {hide_headers: false}\n");
-    counted(node, "applied", 2).await;
-    assert_eq!(client.get(node).await.remaining(), Some(996));
+    await_reload_count(node, "applied", 2).await;
+    assert_eq!(client.get(node).await.remaining_hits(), Some(996));
     // What was refused was refused once.
-    assert_eq!(node.metric(METRIC, "outcome=\"refused\"").await, Ok(1.0));
+    assert_eq!(
+        node.fetch_metric(RELOADS_METRIC, "outcome=\"refused\"").await,
+        Ok(1.0)
+    );
 }
 
 /// Sends SIGHUP, and waits until so many reloads have ended in `outcome`.
-pub(super) async fn reloaded(node: &Node, outcome: &str, count: u32) {
+pub(super) async fn reload_and_await_outcome(node: &Node, outcome: &str, count: u32) {
     node.reload();
-    counted(node, outcome, count).await;
+    await_reload_count(node, outcome, count).await;
 }
 
 /// Waits until so many reloads have ended in `outcome`.
-async fn counted(node: &Node, outcome: &str, count: u32) {
+async fn await_reload_count(node: &Node, outcome: &str, count: u32) {
     let label = format!("outcome=\"{outcome}\"");
     let what = format!("node {}: reload {count} is {outcome}", node.id());
     wait_until(&what, DEADLINE, async || {
-        match node.metric(METRIC, &label).await? {
+        match node.fetch_metric(RELOADS_METRIC, &label).await? {
             counted if counted >= f64::from(count) => Ok(()),
-            counted => Err(format!("{counted} are\n{}", node.log())),
+            counted => Err(format!("{counted} are\n{}", node.read_log())),
         }
     })
     .await;
 }
 
 /// Waits until both say that the other has the same configuration, or has not.
-async fn agree(a: &Node, b: &Node, expected: bool) {
+async fn await_config_agreement(a: &Node, b: &Node, expected: bool) {
     for node in [a, b] {
         let what = format!("node {} sees the configuration of the other", node.id());
         wait_until(&what, DEADLINE, async || {
-            let peers = node.json("/v1/peers").await?;
+            let peers = node.fetch_admin_json("/v1/peers").await?;
             match peers["peers"][0]["config_matches"].as_bool() {
                 Some(matches) if matches == expected => Ok(()),
                 _ => Err(peers.to_string()),

@@ -4,15 +4,17 @@ use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
 #[tokio::test]
 async fn old_and_new_frame_versions_keep_one_limit_until_the_last_old_node_is_gone() {
-    let mut cluster = Cluster::with_limit(30).nodes(2).start().await;
-    speaks(&cluster, 3).await;
+    let mut cluster = Cluster::with_limit(30).node_count(2).start().await;
+    await_frame_version(&cluster, 3).await;
     // What a node of the previous release is to the others.
-    cluster.add_node_with(&["--frame-version", "1"]);
+    cluster.add_node_with_args(&["--frame-version", "1"]);
     cluster.await_formed().await;
-    speaks(&cluster, 1).await;
+    await_frame_version(&cluster, 1).await;
 
     let mut client = Client::new("client");
-    let mixed = client.synced_round_robin(&cluster, &cluster.nodes, 12).await;
+    let mixed = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 12)
+        .await;
     assert_eq!(mixed.admitted(), 12);
 
     // A rolling update: it goes, and a node of this version comes.
@@ -21,21 +23,25 @@ async fn old_and_new_frame_versions_keep_one_limit_until_the_last_old_node_is_go
     cluster.nodes.truncate(2);
     cluster.add_node();
     cluster.await_formed().await;
-    speaks(&cluster, 3).await;
+    await_frame_version(&cluster, 3).await;
 
-    let rest = client.synced_round_robin(&cluster, &cluster.nodes, 24).await;
+    let rest = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 24)
+        .await;
     assert_eq!((rest.admitted(), rest.denied()), (18, 6));
     for node in &cluster.nodes {
-        let refused = node.metric("weir_replication_frames_total", "refused").await;
+        let refused = node
+            .fetch_metric("weir_replication_frames_total", "refused")
+            .await;
         assert_eq!(refused.expect("/metrics answers"), 0.0, "at node {}", node.id());
     }
 }
 
-async fn speaks(cluster: &Cluster, version: u64) {
+async fn await_frame_version(cluster: &Cluster, version: u64) {
     for node in &cluster.nodes {
         let what = format!("node {} sends frames of version {version}", node.id());
         wait_until(&what, DEADLINE, async || {
-            let sent = node.json("/v1/peers").await?["self"]["frame_version"].as_u64();
+            let sent = node.fetch_admin_json("/v1/peers").await?["self"]["frame_version"].as_u64();
             if sent == Some(version) {
                 Ok(())
             } else {

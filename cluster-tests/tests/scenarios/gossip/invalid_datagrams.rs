@@ -3,7 +3,7 @@
 use std::fs;
 
 use cluster_tests::gossip::sender::{
-    ExternalSender, random_bytes, truncated, with_flipped_bit, with_huge_length,
+    ExternalSender, random_bytes, truncate_randomly, with_flipped_bit, with_huge_length_field,
 };
 use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, binary, wait_until};
@@ -12,16 +12,16 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngCore as _, SeedableRng as _};
 
 /// Datagrams of each kind, to each node.
-const ROUNDS: usize = 400;
+const DATAGRAMS_PER_KIND: usize = 400;
 
 /// How many datagrams go out before the node is heard again, so that its receive buffer does not
 /// overflow and hide what it would have done.
-const BURST: usize = 20;
+const DATAGRAMS_PER_BURST: usize = 20;
 
 #[tokio::test]
 async fn a_sealed_cluster_drops_whatever_a_stranger_makes_of_its_datagrams() {
     let key = tempfile::NamedTempFile::new().expect("the temporary directory is writable");
-    fs::write(key.path(), binary::run(&["keygen"]).stdout).expect("the file is writable");
+    fs::write(key.path(), binary::run_weir(&["keygen"]).stdout).expect("the file is writable");
     let stranger = ExternalSender::new().await;
     let seed = stranger.address().to_string();
     let flags = [
@@ -35,12 +35,12 @@ async fn a_sealed_cluster_drops_whatever_a_stranger_makes_of_its_datagrams() {
     let genuine = stranger.receive().await;
     let forge = |rng: &mut StdRng| match rng.next_u32() % 5 {
         0 => random_bytes(rng),
-        1 => truncated(rng, &genuine),
+        1 => truncate_randomly(rng, &genuine),
         2 => with_flipped_bit(rng, &genuine),
         3 => [&genuine[..], &[0]].concat(),
-        _ => with_huge_length(rng, &genuine, 29.min(genuine.len())),
+        _ => with_huge_length_field(rng, &genuine, 29.min(genuine.len())),
     };
-    bombard(&mut cluster, &stranger, forge, ROUNDS as f64 * 0.9).await;
+    assert_forged_datagrams_dropped(&mut cluster, &stranger, forge, DATAGRAMS_PER_KIND as f64 * 0.9).await;
 }
 
 /// Without a key anybody can write a valid envelope; what is inside must still hurt nobody.
@@ -62,20 +62,20 @@ async fn garbage_in_a_valid_open_envelope_changes_nothing() {
                 .into_iter()
                 .take(65_507)
                 .collect(),
-            1 => with_huge_length(rng, &head, head.len()),
+            1 => with_huge_length_field(rng, &head, head.len()),
             2 => {
                 let version = [rng.next_u32().to_le_bytes()[0] % 4];
-                with_huge_length(rng, &[&head[..], &version].concat(), head.len() + 1)
+                with_huge_length_field(rng, &[&head[..], &version].concat(), head.len() + 1)
             }
-            _ => truncated(rng, &genuine),
+            _ => truncate_randomly(rng, &genuine),
         }
     };
-    bombard(&mut cluster, &stranger, forge, 0.0).await;
+    assert_forged_datagrams_dropped(&mut cluster, &stranger, forge, 0.0).await;
 }
 
 /// Uses 12 of 30, throws datagrams at every node, and uses the rest: exactly 18. Every node has
 /// then dropped and counted at least `drops_min` of them.
-async fn bombard(
+async fn assert_forged_datagrams_dropped(
     cluster: &mut Cluster,
     stranger: &ExternalSender,
     mut forge: impl FnMut(&mut StdRng) -> Vec<u8>,
@@ -87,39 +87,41 @@ async fn bombard(
     let mut client = Client::new("client");
     assert_eq!(
         client
-            .synced_round_robin(cluster, &cluster.nodes, 12)
+            .send_round_robin_awaiting_replication(cluster, &cluster.nodes, 12)
             .await
             .admitted(),
         12
     );
-    let before = dropped(cluster).await;
+    let before = dropped_datagrams_per_node(cluster).await;
 
-    for round in 0..ROUNDS {
+    for round in 0..DATAGRAMS_PER_KIND {
         for node in &cluster.nodes {
-            stranger.send(&forge(&mut rng), node.gossip()).await;
-            if round % BURST == 0 {
-                fetch(node.admin(), "/livez")
+            stranger.send(&forge(&mut rng), node.gossip_address()).await;
+            if round % DATAGRAMS_PER_BURST == 0 {
+                fetch(node.admin_address(), "/livez")
                     .await
                     .expect("the node answers under fire");
             }
         }
     }
 
-    let rest = client.synced_round_robin(cluster, &cluster.nodes, 24).await;
+    let rest = client
+        .send_round_robin_awaiting_replication(cluster, &cluster.nodes, 24)
+        .await;
     assert_eq!((rest.admitted(), rest.denied()), (18, 6));
     cluster.await_formed().await;
     for node in &mut cluster.nodes {
         assert!(node.is_running(), "node {} ended", node.id());
         assert!(
-            !node.log().contains("panicked"),
+            !node.read_log().contains("panicked"),
             "node {} panicked:\n{}",
             node.id(),
-            node.log()
+            node.read_log()
         );
     }
     // The metric follows the socket by up to a tenth of a second.
     wait_until("the datagrams are dropped and counted", DEADLINE, async || {
-        let after = dropped(cluster).await;
+        let after = dropped_datagrams_per_node(cluster).await;
         let fewest = after
             .iter()
             .zip(&before)
@@ -128,17 +130,17 @@ async fn bombard(
         if fewest >= drops_min {
             Ok(())
         } else {
-            Err(format!("{fewest} of {ROUNDS} at some node"))
+            Err(format!("{fewest} of {DATAGRAMS_PER_KIND} at some node"))
         }
     })
     .await;
 }
 
-async fn dropped(cluster: &Cluster) -> Vec<f64> {
+async fn dropped_datagrams_per_node(cluster: &Cluster) -> Vec<f64> {
     let mut counts = Vec::new();
     for node in &cluster.nodes {
         counts.push(
-            node.metric("weir_gossip_dropped_total", "")
+            node.fetch_metric("weir_gossip_dropped_total", "")
                 .await
                 .expect("/metrics answers"),
         );

@@ -14,12 +14,12 @@ use tokio::task::JoinHandle;
 
 /// A mounted Secret as the kubelet keeps it: the file is a link through `..data`, which is replaced as a
 /// whole.
-struct Secret {
+struct MountedSecret {
     directory: PathBuf,
     revision: u32,
 }
 
-impl Secret {
+impl MountedSecret {
     fn new(directory: &Path, keys: &[&str]) -> Self {
         fs::create_dir_all(directory).expect("the temporary directory is writable");
         let mut secret = Self {
@@ -49,28 +49,28 @@ impl Secret {
 #[tokio::test]
 async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
     let directory = tempfile::tempdir().expect("the temporary directory is writable");
-    let [old, new] = [keygen(), keygen()];
+    let [old, new] = [generate_gossip_key(), generate_gossip_key()];
     // Each node has its own mount, and they change one after the other.
-    let mut secrets: Vec<Secret> = ["a", "b", "c"]
-        .map(|name| Secret::new(&directory.path().join(name), &[&old]))
+    let mut secrets: Vec<MountedSecret> = ["a", "b", "c"]
+        .map(|name| MountedSecret::new(&directory.path().join(name), &[&old]))
         .into();
-    let mut cluster = Cluster::with_limit(40).nodes(0).start().await;
+    let mut cluster = Cluster::with_limit(40).node_count(0).start().await;
     for secret in &secrets {
         let file = secret.file();
-        cluster.add_node_with(&["--gossip-key-file", file.to_str().expect("a plain path")]);
+        cluster.add_node_with_args(&["--gossip-key-file", file.to_str().expect("a plain path")]);
     }
     cluster.await_formed().await;
-    let load = Load::start(&cluster);
+    let load = BackgroundLoad::start(&cluster);
     let mut client = Client::new("client");
     let mut admitted = 0;
     let steps: [(&[&str], usize); 3] = [(&[&old, &new], 2), (&[&new, &old], 2), (&[&new], 1)];
-    let first_key = sealing(&cluster.nodes[0]).await;
+    let first_key = active_gossip_key_id(&cluster.nodes[0]).await;
     for (keys, count) in steps {
         for (node, secret) in cluster.nodes.iter().zip(&mut secrets) {
             secret.update(keys);
             let promoted = keys[0] == new;
             wait_until("the node follows its Secret", DEADLINE, async || {
-                let own = &node.json("/v1/peers").await?["self"];
+                let own = &node.fetch_admin_json("/v1/peers").await?["self"];
                 let is_old = own["gossip_key"] == first_key;
                 if own["gossip_keys"] == count && is_old != promoted {
                     Ok(())
@@ -81,37 +81,42 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
             .await;
             // In every state between two steps all hear each other.
             admitted += client
-                .synced_round_robin(&cluster, &cluster.nodes, 3)
+                .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 3)
                 .await
                 .admitted();
         }
     }
-    let rest = client.synced_round_robin(&cluster, &cluster.nodes, 18).await;
+    let rest = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 18)
+        .await;
     assert_eq!((admitted + rest.admitted(), rest.denied()), (40, 5));
     let clients = load.stop().await;
     println!("{} clients under load", clients.len());
     for (identity, admitted) in &clients {
         assert!(*admitted >= 40, "{identity}: {admitted}");
-        assert_eq!(cluster.upstream.count(identity), *admitted);
+        assert_eq!(cluster.upstream.request_count(identity), *admitted);
     }
     let (last, _) = clients.last().expect("some client was served");
-    cluster.await_count(last).await;
+    cluster.await_hits_replicated(last).await;
     cluster.await_formed().await;
     for node in &cluster.nodes {
-        let dropped = node.metric("weir_gossip_dropped_total", "").await;
+        let dropped = node.fetch_metric("weir_gossip_dropped_total", "").await;
         assert_eq!(dropped.expect("/metrics answers"), 0.0, "at node {}", node.id());
     }
 
     // Whoever missed the rotation is outside, and named.
-    let late = Secret::new(&directory.path().join("late"), &[&old]).file();
+    let late = MountedSecret::new(&directory.path().join("late"), &[&old]).file();
     let late = late.to_str().expect("a plain path");
     cluster
-        .add_node_with(&["--gossip-key-file", late, "--join-grace", "500ms"])
+        .add_node_with_args(&["--gossip-key-file", late, "--join-grace", "500ms"])
         .await_ready()
         .await;
     let member = &cluster.nodes[0];
     wait_until("the old key is refused", DEADLINE, async || {
-        match member.metric("weir_gossip_dropped_total", "unknown_key").await? {
+        match member
+            .fetch_metric("weir_gossip_dropped_total", "unknown_key")
+            .await?
+        {
             0.0 => Err("none was dropped".to_owned()),
             _ => Ok(()),
         }
@@ -122,14 +127,14 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
 
 /// Requests without a pause, by one client after the other, so that counts are on their way at each
 /// change of a key.
-struct Load {
-    stopped: Arc<AtomicBool>,
-    caller: JoinHandle<Vec<(String, u64)>>,
+struct BackgroundLoad {
+    is_stopped: Arc<AtomicBool>,
+    client_task: JoinHandle<Vec<(String, u64)>>,
 }
 
-impl Load {
+impl BackgroundLoad {
     fn start(cluster: &Cluster) -> Self {
-        let nodes: Vec<_> = cluster.nodes.iter().map(Node::listen).collect();
+        let nodes: Vec<_> = cluster.nodes.iter().map(Node::proxy_address).collect();
         let stopped = Arc::new(AtomicBool::new(false));
         let done = Arc::clone(&stopped);
         let caller = tokio::spawn(async move {
@@ -148,21 +153,27 @@ impl Load {
             }
             clients
         });
-        Self { stopped, caller }
+        Self {
+            is_stopped: stopped,
+            client_task: caller,
+        }
     }
 
     /// Stops, and tells how many requests of each client were admitted.
     async fn stop(self) -> Vec<(String, u64)> {
-        self.stopped.store(true, Ordering::Relaxed);
-        self.caller.await.expect("every request was answered")
+        self.is_stopped.store(true, Ordering::Relaxed);
+        self.client_task.await.expect("every request was answered")
     }
 }
 
-async fn sealing(node: &Node) -> serde_json::Value {
-    let peers = node.json("/v1/peers").await.expect("the admin API answers");
+async fn active_gossip_key_id(node: &Node) -> serde_json::Value {
+    let peers = node
+        .fetch_admin_json("/v1/peers")
+        .await
+        .expect("the admin API answers");
     peers["self"]["gossip_key"].clone()
 }
 
-fn keygen() -> String {
-    String::from_utf8(binary::run(&["keygen"]).stdout).expect("a key is text")
+fn generate_gossip_key() -> String {
+    String::from_utf8(binary::run_weir(&["keygen"]).stdout).expect("a key is text")
 }

@@ -13,7 +13,7 @@ async fn a_late_joiner_knows_every_count_before_it_is_ready() {
     for client in &mut clients {
         assert_eq!(
             client
-                .synced_round_robin(&cluster, &cluster.nodes, 3)
+                .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 3)
                 .await
                 .admitted(),
             3
@@ -22,7 +22,7 @@ async fn a_late_joiner_knows_every_count_before_it_is_ready() {
     let mut exhausted = Client::new("exhausted");
     assert_eq!(
         exhausted
-            .synced_round_robin(&cluster, &cluster.nodes, 6)
+            .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 6)
             .await
             .admitted(),
         6
@@ -33,7 +33,7 @@ async fn a_late_joiner_knows_every_count_before_it_is_ready() {
     let joiner = &cluster.nodes[3];
     assert_eq!(exhausted.get(joiner).await.status, StatusCode::TOO_MANY_REQUESTS);
     for client in &mut clients {
-        let remaining = client.get(joiner).await.remaining();
+        let remaining = client.get(joiner).await.remaining_hits();
         assert_eq!(
             remaining,
             Some(2),
@@ -49,7 +49,7 @@ async fn a_killed_node_relearns_the_counts_and_is_not_counted_twice() {
     let mut client = Client::new("client");
     assert_eq!(
         client
-            .synced_round_robin(&cluster, &cluster.nodes, 20)
+            .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 20)
             .await
             .admitted(),
         20
@@ -61,16 +61,18 @@ async fn a_killed_node_relearns_the_counts_and_is_not_counted_twice() {
 
     for (node, left) in cluster.nodes.iter().rev().zip([9, 8, 7]) {
         assert_eq!(
-            client.get(node).await.remaining(),
+            client.get(node).await.remaining_hits(),
             Some(left),
             "at node {}",
             node.id()
         );
-        cluster.await_count("client").await;
+        cluster.await_hits_replicated("client").await;
     }
-    let rest = client.synced_round_robin(&cluster, &cluster.nodes, 20).await;
+    let rest = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 20)
+        .await;
     assert_eq!((rest.admitted(), rest.denied()), (7, 13));
-    assert_eq!(cluster.upstream.count("client"), 30);
+    assert_eq!(cluster.upstream.request_count("client"), 30);
 }
 
 #[tokio::test]
@@ -79,7 +81,7 @@ async fn survivors_keep_counting_what_a_killed_node_admitted() {
     let mut client = Client::new("client");
     assert_eq!(
         client
-            .synced_round_robin(&cluster, &cluster.nodes[2..], 8)
+            .send_round_robin_awaiting_replication(&cluster, &cluster.nodes[2..], 8)
             .await
             .admitted(),
         8
@@ -89,18 +91,20 @@ async fn survivors_keep_counting_what_a_killed_node_admitted() {
     await_peers(&cluster.nodes[0], &["b"]).await;
     await_peers(&cluster.nodes[1], &["a"]).await;
 
-    let rest = client.synced_round_robin(&cluster, &cluster.nodes[..2], 10).await;
+    let rest = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes[..2], 10)
+        .await;
     assert_eq!((rest.admitted(), rest.denied()), (4, 6));
 }
 
 #[tokio::test]
 async fn a_node_of_another_cluster_is_refused_and_named() {
-    let mut cluster = Cluster::with_limit(5).nodes(2).start().await;
+    let mut cluster = Cluster::with_limit(5).node_count(2).start().await;
     cluster
-        .add_node_with(&["--cluster-id", "elsewhere", "--join-grace", "500ms"])
+        .add_node_with_args(&["--cluster-id", "elsewhere", "--join-grace", "500ms"])
         .await_ready()
         .await;
-    stays_outside(cluster, "wrong_cluster").await;
+    assert_last_node_excluded(cluster, "wrong_cluster").await;
 }
 
 #[tokio::test]
@@ -108,47 +112,47 @@ async fn a_node_with_another_key_is_refused_and_named() {
     let keys = tempfile::tempdir().expect("the temporary directory is writable");
     let [ours, theirs] = ["ours", "theirs"].map(|name| {
         let path = keys.path().join(name);
-        fs::write(&path, keygen()).expect("the temporary directory is writable");
+        fs::write(&path, generate_gossip_key()).expect("the temporary directory is writable");
         path.to_str().expect("a plain path").to_owned()
     });
     let mut cluster = Cluster::with_limit(5)
-        .nodes(2)
+        .node_count(2)
         .args(&["--gossip-key-file", &ours])
         .start()
         .await;
     cluster
-        .add_node_with(&["--gossip-key-file", &theirs, "--join-grace", "500ms"])
+        .add_node_with_args(&["--gossip-key-file", &theirs, "--join-grace", "500ms"])
         .await_ready()
         .await;
-    stays_outside(cluster, "unknown_key").await;
+    assert_last_node_excluded(cluster, "unknown_key").await;
 }
 
 #[tokio::test]
 async fn an_open_node_is_refused_by_a_sealed_cluster() {
     let keys = tempfile::NamedTempFile::new().expect("the temporary directory is writable");
-    fs::write(keys.path(), keygen()).expect("the file is writable");
+    fs::write(keys.path(), generate_gossip_key()).expect("the file is writable");
     let key_file = keys.path().to_str().expect("a plain path");
     let mut cluster = Cluster::with_limit(5)
-        .nodes(2)
+        .node_count(2)
         .args(&["--gossip-key-file", key_file])
         .start()
         .await;
     cluster
-        .add_node_with(&["--join-grace", "500ms"])
+        .add_node_with_args(&["--join-grace", "500ms"])
         .await_ready()
         .await;
-    stays_outside(cluster, "protection_mismatch").await;
+    assert_last_node_excluded(cluster, "protection_mismatch").await;
 }
 
 /// The last node is no part of the cluster of the others: nobody lists it, its datagrams are counted
 /// under `reason`, and counts do not cross.
-async fn stays_outside(mut cluster: Cluster, reason: &str) {
+async fn assert_last_node_excluded(mut cluster: Cluster, reason: &str) {
     let outsider = cluster.nodes.pop().expect("there are nodes");
     let label = format!("reason=\"{reason}\"");
     for member in &cluster.nodes {
         let what = format!("node {} refuses a datagram", member.id());
         wait_until(&what, DEADLINE, async || {
-            match member.metric("weir_gossip_dropped_total", &label).await? {
+            match member.fetch_metric("weir_gossip_dropped_total", &label).await? {
                 0.0 => Err("none was dropped".to_owned()),
                 _ => Ok(()),
             }
@@ -161,20 +165,20 @@ async fn stays_outside(mut cluster: Cluster, reason: &str) {
     let mut client = Client::new("client");
     assert_eq!(
         client
-            .synced_round_robin(&cluster, &cluster.nodes, 7)
+            .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 7)
             .await
             .admitted(),
         5
     );
     assert_eq!(
-        client.get(&outsider).await.remaining(),
+        client.get(&outsider).await.remaining_hits(),
         Some(4),
         "its count is its own"
     );
 }
 
-fn keygen() -> Vec<u8> {
-    let output = binary::run(&["keygen"]);
+fn generate_gossip_key() -> Vec<u8> {
+    let output = binary::run_weir(&["keygen"]);
     assert!(output.status.success(), "weir keygen: {output:?}");
     output.stdout
 }

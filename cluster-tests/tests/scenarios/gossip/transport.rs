@@ -5,43 +5,49 @@ use cluster_tests::gossip::proxy::ProxyStats;
 use cluster_tests::{Client, Cluster};
 
 /// The size that every path of today's networks carries in one piece.
-const DATAGRAM_BYTES: usize = 1_200;
+const UNFRAGMENTED_DATAGRAM_BYTES_MAX: usize = 1_200;
 
 #[tokio::test]
 async fn no_datagram_of_membership_or_counts_is_longer_than_1200_bytes() {
-    let traffic = traffic_of_a_joiner(&[]).await;
-    assert!(traffic.datagram_bytes_peak <= DATAGRAM_BYTES, "{traffic:?}");
+    let traffic = measure_node_join_traffic(&[]).await;
+    assert!(
+        traffic.datagram_bytes_peak <= UNFRAGMENTED_DATAGRAM_BYTES_MAX,
+        "{traffic:?}"
+    );
     // Rows filled their datagrams. Without a key these are 36 bytes shorter than with one.
     assert!(
-        traffic.datagram_bytes_peak > DATAGRAM_BYTES * 3 / 4,
+        traffic.datagram_bytes_peak > UNFRAGMENTED_DATAGRAM_BYTES_MAX * 3 / 4,
         "{traffic:?}"
     );
 }
 
 #[tokio::test]
 async fn membership_goes_in_fragments_where_datagrams_are_set_smaller_than_what_it_says() {
-    let traffic = traffic_of_a_joiner(&["--datagram-bytes", "512"]).await;
+    let traffic = measure_node_join_traffic(&["--datagram-bytes", "512"]).await;
     assert!(traffic.datagram_bytes_peak <= 512, "{traffic:?}");
     let [frames, messages, fragments] = traffic.datagrams_by_channel;
     assert!(frames > 100 && messages > 10 && fragments > 1, "{traffic:?}");
 }
 
 /// What six nodes say when a seventh joins, and has to be told of all members and of hundreds of rows.
-async fn traffic_of_a_joiner(args: &[&str]) -> ProxyStats {
+async fn measure_node_join_traffic(args: &[&str]) -> ProxyStats {
     let mut cluster = Cluster::with_limit(10)
-        .nodes(6)
-        .with_proxy(1)
+        .node_count(6)
+        .with_gossip_proxy(1)
         .args(&["--epsilon", "0"])
         .args(args)
         .start()
         .await;
     for n in 0..300 {
         let mut client = Client::new(format!("client {n}"));
-        assert_eq!(client.round_robin(&cluster.nodes[..1], 1).await.admitted(), 1);
+        assert_eq!(
+            client.send_round_robin(&cluster.nodes[..1], 1).await.admitted(),
+            1
+        );
     }
     cluster.add_node();
     cluster.await_formed().await;
-    cluster.await_count("client 299").await;
+    cluster.await_hits_replicated("client 299").await;
     let traffic = cluster.proxy().stats();
     println!("{traffic:?}");
     traffic
@@ -49,19 +55,21 @@ async fn traffic_of_a_joiner(args: &[&str]) -> ProxyStats {
 
 #[tokio::test]
 async fn counts_converge_exactly_over_a_lossy_wire_and_after_a_partition() {
-    let mut cluster = Cluster::with_limit(100).with_proxy(2).start().await;
+    let mut cluster = Cluster::with_limit(100).with_gossip_proxy(2).start().await;
     cluster.proxy().set_loss(0.2);
     let mut client = Client::new("client");
-    let lossy = client.synced_round_robin(&cluster, &cluster.nodes, 30).await;
+    let lossy = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 30)
+        .await;
     assert_eq!(lossy.admitted(), 30);
 
-    let [a, b, c] = [0, 1, 2].map(|index| cluster.nodes[index].gossip());
+    let [a, b, c] = [0, 1, 2].map(|index| cluster.nodes[index].gossip_address());
     cluster.proxy().partition(&[c]);
     await_peers(&cluster.nodes[0], &["b"]).await;
     await_peers(&cluster.nodes[2], &[] as &[&str]).await;
     // 70 remain, and each side lets them through once.
-    let near = client.round_robin(&cluster.nodes[..1], 80).await;
-    let far = client.round_robin(&cluster.nodes[2..], 80).await;
+    let near = client.send_round_robin(&cluster.nodes[..1], 80).await;
+    let far = client.send_round_robin(&cluster.nodes[2..], 80).await;
     assert_eq!(
         (near.admitted(), far.admitted()),
         (70, 70),
@@ -70,8 +78,8 @@ async fn counts_converge_exactly_over_a_lossy_wire_and_after_a_partition() {
 
     cluster.proxy().partition(&[]);
     cluster.await_formed().await;
-    cluster.await_count("client").await;
-    let healed = client.round_robin(&cluster.nodes, 6).await;
+    cluster.await_hits_replicated("client").await;
+    let healed = client.send_round_robin(&cluster.nodes, 6).await;
     assert_eq!((healed.admitted(), healed.denied()), (0, 6));
 
     // Another cut elsewhere, and a node that dies and returns behind it.
@@ -80,12 +88,19 @@ async fn counts_converge_exactly_over_a_lossy_wire_and_after_a_partition() {
     cluster.nodes[1].start();
     cluster.nodes[1].await_ready().await;
     let reborn = client.get(&cluster.nodes[1]).await;
-    assert_eq!(reborn.remaining(), Some(0), "it has learnt from its own side");
+    assert_eq!(
+        reborn.remaining_hits(),
+        Some(0),
+        "it has learnt from its own side"
+    );
     cluster.proxy().partition(&[]);
     cluster.await_formed().await;
-    cluster.await_count("client").await;
+    cluster.await_hits_replicated("client").await;
 
     let traffic = cluster.proxy().stats();
     println!("{traffic:?}");
-    assert!(traffic.lost > 50 && traffic.blocked > 50, "{traffic:?}");
+    assert!(
+        traffic.lost_datagrams > 50 && traffic.blocked_datagrams > 50,
+        "{traffic:?}"
+    );
 }

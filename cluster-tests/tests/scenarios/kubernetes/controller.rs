@@ -12,18 +12,21 @@ use hyper::StatusCode;
 use serde_json::{Value, json};
 
 /// The first port of the pods that a Gateway gets.
-const PORT: u16 = 10_000;
+const FIRST_GATEWAY_PORT: u16 = 10_000;
 
 /// Where the API server is.
-fn api_server() -> SocketAddr {
+fn api_server_address() -> SocketAddr {
     (Network::BRIDGE_IPV4, 6443).into()
 }
 
 /// Two nodes that go by its objects, each with a copy of its own.
-async fn launch(folder: &std::path::Path) -> Cluster {
+async fn launch_cluster(folder: &std::path::Path) -> Cluster {
     let path = folder.join("kubeconfig");
-    std::fs::write(&path, kubeconfig(api_server()).to_string()).expect("the folder is writable");
-    let mut builder = Cluster::with_limit(1).unlimited().nodes(2).on_hosts(2);
+    std::fs::write(&path, kubeconfig(api_server_address()).to_string()).expect("the folder is writable");
+    let mut builder = Cluster::with_limit(1)
+        .without_rate_limit()
+        .node_count(2)
+        .on_hosts(2);
     builder = builder.args(&["--kubernetes"]);
     for node in 0..2 {
         let copy = folder.join(format!("copy-{node}")).display().to_string();
@@ -34,22 +37,22 @@ async fn launch(folder: &std::path::Path) -> Cluster {
         let variables = variables.map(|(name, value)| (name.to_owned(), value));
         builder = builder.environment(node, variables.to_vec());
     }
-    builder.launch().await
+    builder.start_without_waiting().await
 }
 
 /// A Gateway with a route to `upstream` that has a limit of five.
-fn furnish(server: &Server, upstream: SocketAddr) {
+fn put_gateway_and_route(server: &Server, upstream: SocketAddr) {
     server.put_gateway();
-    stand_behind(server, &[upstream]);
-    server.put("HTTPRoute", "shop", "app", route("/"));
+    put_service_endpoints(server, &[upstream]);
+    server.put_object("HTTPRoute", "shop", "app", http_route_spec("/"));
     let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "app"});
     let rule = json!({"by": "header:x-client", "windows": "5/year"});
     let limits = json!({"spec": {"targetRefs": [target], "rules": [rule]}});
-    server.put("LimitPolicy", "shop", "five", limits);
+    server.put_object("LimitPolicy", "shop", "five", limits);
 }
 
 /// Has the Service lead to `pods`, each of which has a port of its own.
-fn stand_behind(server: &Server, pods: &[SocketAddr]) {
+fn put_service_endpoints(server: &Server, pods: &[SocketAddr]) {
     for place in 0..3 {
         let endpoints: Vec<_> = pods.get(place).into_iter().collect();
         let port = endpoints.first().map(|pod| json!({"port": pod.port()}));
@@ -61,17 +64,17 @@ fn stand_behind(server: &Server, pods: &[SocketAddr]) {
             "ports": port.into_iter().collect::<Vec<_>>(),
             "endpoints": endpoints.iter().map(endpoint).collect::<Vec<_>>(),
         });
-        server.put("EndpointSlice", "shop", &format!("app-{place}"), slice);
+        server.put_object("EndpointSlice", "shop", &format!("app-{place}"), slice);
     }
 }
 
-fn route(path: &str) -> Value {
+fn http_route_spec(path: &str) -> Value {
     let rule = json!({"matches": [{"path": {"value": path}}], "backendRefs": [{"name": "app", "port": 80}]});
     json!({"spec": {"parentRefs": [{"name": "web"}], "rules": [rule]}})
 }
 
-async fn status(host: IpAddr, path: &str) -> Option<StatusCode> {
-    let answer = fetch((host, PORT).into(), path).await;
+async fn fetch_status_code(host: IpAddr, path: &str) -> Option<StatusCode> {
+    let answer = fetch((host, FIRST_GATEWAY_PORT).into(), path).await;
     answer.ok().map(|answer| answer.status)
 }
 
@@ -79,9 +82,9 @@ async fn status(host: IpAddr, path: &str) -> Option<StatusCode> {
 async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server() {
     cluster_tests::require!(Namespaces);
     let folder = tempfile::tempdir().expect("the temporary directory is writable");
-    let mut cluster = launch(folder.path()).await;
-    let server = Server::start_at(api_server(), None).await;
-    furnish(&server, cluster.upstream.address());
+    let mut cluster = launch_cluster(folder.path()).await;
+    let server = Server::start_at(api_server_address(), None).await;
+    put_gateway_and_route(&server, cluster.upstream.address());
     cluster.await_formed().await;
     let hosts = [0, 1].map(|node| cluster.network().host(node).address());
 
@@ -89,7 +92,9 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
     let mut client = Client::new("client");
     let mut statuses = Vec::new();
     for number in 0..10 {
-        let answer = client.try_get((hosts[number % 2], PORT).into()).await;
+        let answer = client
+            .try_get((hosts[number % 2], FIRST_GATEWAY_PORT).into())
+            .await;
         statuses.push(answer.expect("it is answered").status.as_u16());
     }
     assert_eq!(statuses, [200, 200, 200, 200, 200, 429, 429, 429, 429, 429]);
@@ -117,18 +122,21 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
     cluster.await_formed().await;
-    let answer = client.try_get((hosts[1], PORT).into()).await;
+    let answer = client.try_get((hosts[1], FIRST_GATEWAY_PORT).into()).await;
     assert_eq!(
         answer.expect("it is answered").status,
         StatusCode::TOO_MANY_REQUESTS
     );
 
-    server.put("HTTPRoute", "shop", "app", route("/moved"));
+    server.put_object("HTTPRoute", "shop", "app", http_route_spec("/moved"));
     server.set_down(false);
     for host in hosts {
         wait_until("the change is in force", DEADLINE, async || {
             // Whoever asks often is limited.
-            let found = [status(host, "/").await, status(host, "/moved").await];
+            let found = [
+                fetch_status_code(host, "/").await,
+                fetch_status_code(host, "/moved").await,
+            ];
             let is_missing = found.map(|status| status == Some(StatusCode::NOT_FOUND));
             if is_missing == [true, false] {
                 Ok(())
@@ -144,18 +152,18 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
 async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
     cluster_tests::require!(Namespaces);
     let folder = tempfile::tempdir().expect("the temporary directory is writable");
-    let mut cluster = launch(folder.path()).await;
-    let server = Server::start_at(api_server(), None).await;
+    let mut cluster = launch_cluster(folder.path()).await;
+    let server = Server::start_at(api_server_address(), None).await;
     let mut pods = Vec::new();
     for _ in 0..3 {
         pods.push(Upstream::start_at(Network::BRIDGE_IPV4.into()).await);
     }
     let addresses = |pods: &[Upstream]| pods.iter().map(Upstream::address).collect::<Vec<_>>();
-    furnish(&server, pods[0].address());
-    stand_behind(&server, &addresses(&pods));
+    put_gateway_and_route(&server, pods[0].address());
+    put_service_endpoints(&server, &addresses(&pods));
     server.delete("LimitPolicy", &Name::new("shop", "five"));
     cluster.await_formed().await;
-    let gateways = [0, 1].map(|node| (cluster.network().host(node).address(), PORT).into());
+    let gateways = [0, 1].map(|node| (cluster.network().host(node).address(), FIRST_GATEWAY_PORT).into());
     let mut traffic = Traffic::start(2, &Endpoints::always_ready(&gateways));
     traffic.await_more_responses(100).await;
     for _ in 0..3 {
@@ -163,11 +171,11 @@ async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
         drop(pods.remove(0));
         traffic.await_more_responses(20).await;
         pods.push(Upstream::start_at(Network::BRIDGE_IPV4.into()).await);
-        stand_behind(&server, &addresses(&pods));
+        put_service_endpoints(&server, &addresses(&pods));
         traffic.await_more_responses(100).await;
     }
     traffic.stop().await;
-    let last = pods.iter().map(|pod| pod.count(Traffic::IDENTITY));
+    let last = pods.iter().map(|pod| pod.request_count(Traffic::CLIENT_IDENTITY));
     assert!(last.min() > Some(0), "one got no request");
 }
 
@@ -175,15 +183,15 @@ async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
 async fn a_route_switches_between_services_without_a_failed_request() {
     cluster_tests::require!(Namespaces);
     let folder = tempfile::tempdir().expect("the temporary directory is writable");
-    let mut cluster = launch(folder.path()).await;
-    let server = Server::start_at(api_server(), None).await;
+    let mut cluster = launch_cluster(folder.path()).await;
+    let server = Server::start_at(api_server_address(), None).await;
     let (blue, green) = (
         Upstream::start_at(Network::BRIDGE_IPV4.into()).await,
         Upstream::start_at(Network::BRIDGE_IPV4.into()).await,
     );
-    furnish(&server, blue.address());
+    put_gateway_and_route(&server, blue.address());
     server.delete("LimitPolicy", &Name::new("shop", "five"));
-    server.put(
+    server.put_object(
         "Service",
         "shop",
         "green",
@@ -194,17 +202,17 @@ async fn a_route_switches_between_services_without_a_failed_request() {
         "ports": [{"port": green.address().port()}],
         "endpoints": [{"addresses": [green.address().ip().to_string()]}],
     });
-    server.put("EndpointSlice", "shop", "green", slice);
+    server.put_object("EndpointSlice", "shop", "green", slice);
     cluster.await_formed().await;
-    let gateway = (cluster.network().host(0).address(), PORT).into();
+    let gateway = (cluster.network().host(0).address(), FIRST_GATEWAY_PORT).into();
     let mut traffic = Traffic::start(2, &Endpoints::always_ready(&[gateway]));
     for (service, pod) in [("green", &green), ("app", &blue)].repeat(3) {
-        let mut switched = route("/");
+        let mut switched = http_route_spec("/");
         switched["spec"]["rules"][0]["backendRefs"][0]["name"] = json!(service);
-        let before = pod.count(Traffic::IDENTITY);
-        server.put("HTTPRoute", "shop", "app", switched);
+        let before = pod.request_count(Traffic::CLIENT_IDENTITY);
+        server.put_object("HTTPRoute", "shop", "app", switched);
         wait_until("the switch takes effect", DEADLINE, async || {
-            let received = pod.count(Traffic::IDENTITY) - before;
+            let received = pod.request_count(Traffic::CLIENT_IDENTITY) - before;
             if received > 10 {
                 Ok(())
             } else {
@@ -222,26 +230,29 @@ async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
     cluster_tests::require!(Namespaces);
     let folder = tempfile::tempdir().expect("the temporary directory is writable");
     let path = folder.path().join("kubeconfig");
-    std::fs::write(&path, kubeconfig(api_server()).to_string()).expect("the folder is writable");
-    let builder = Cluster::with_limit(1).unlimited().nodes(1).on_hosts(1);
+    std::fs::write(&path, kubeconfig(api_server_address()).to_string()).expect("the folder is writable");
+    let builder = Cluster::with_limit(1)
+        .without_rate_limit()
+        .node_count(1)
+        .on_hosts(1);
     let builder = builder
-        .config("limits: {hide_headers: false}\n")
+        .config_yaml("limits: {hide_headers: false}\n")
         .args(&["--kubernetes"]);
     let variables = vec![("KUBECONFIG".to_owned(), path.display().to_string())];
-    let mut cluster = builder.environment(0, variables).launch().await;
-    let server = Server::start_at(api_server(), None).await;
-    furnish(&server, cluster.upstream.address());
+    let mut cluster = builder.environment(0, variables).start_without_waiting().await;
+    let server = Server::start_at(api_server_address(), None).await;
+    put_gateway_and_route(&server, cluster.upstream.address());
     cluster.await_formed().await;
     let node = &cluster.nodes[0];
     let reports = async |code: &str| {
-        let status = node.json("/v1/status").await?.to_string();
+        let status = node.fetch_admin_json("/v1/status").await?.to_string();
         if status.contains(code) {
             Ok(())
         } else {
             Err(status)
         }
     };
-    cluster.configure("limits: {typo: true}\n");
+    cluster.write_config("limits: {typo: true}\n");
     node.reload();
     wait_until("the file is refused", DEADLINE, async || {
         reports("reload-refused").await
@@ -250,10 +261,10 @@ async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
 
     let rule = json!({"windows": ["1/year", "9/fortnight"]});
     let limits = json!({"spec": {"targetRefs": [{"kind": "Service", "name": "app"}], "rules": [rule]}});
-    server.put("LimitPolicy", "shop", "five", limits);
+    server.put_object("LimitPolicy", "shop", "five", limits);
     let host = cluster.network().host(0).address();
     wait_until("the valid window is enforced", DEADLINE, async || {
-        let limit = fetch((host, PORT).into(), "/")
+        let limit = fetch((host, FIRST_GATEWAY_PORT).into(), "/")
             .await
             .map_err(|error| error.to_string())?
             .headers;
@@ -271,7 +282,8 @@ async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
         wait_until(code, DEADLINE, async || reports(code).await).await;
     }
     assert_eq!(
-        node.metric("weir_kubernetes_unenforced", "limitpolicies").await,
+        node.fetch_metric("weir_kubernetes_unenforced", "limitpolicies")
+            .await,
         Ok(1.0)
     );
 }
@@ -280,19 +292,19 @@ async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
 async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
     cluster_tests::require!(Namespaces, FakeTime);
     let folder = tempfile::tempdir().expect("the temporary directory is writable");
-    let mut cluster = launch(folder.path()).await;
-    let server = Server::start_at(api_server(), None).await;
-    furnish(&server, cluster.upstream.address());
+    let mut cluster = launch_cluster(folder.path()).await;
+    let server = Server::start_at(api_server_address(), None).await;
+    put_gateway_and_route(&server, cluster.upstream.address());
     let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "app"});
     let rule = json!({"by": "header:x-client", "windows": "5/day", "report": true});
-    server.put(
+    server.put_object(
         "LimitPolicy",
         "shop",
         "five",
         json!({"spec": {"targetRefs": [target], "rules": [rule]}}),
     );
     cluster.nodes.iter_mut().for_each(Node::kill);
-    let until_noon = 43_200.0 - (clock::now() / 1_000 % 86_400) as f64;
+    let until_noon = 43_200.0 - (clock::now_unix_ms() / 1_000 % 86_400) as f64;
     for (day, window) in [(1.0, "current"), (2.0, "previous")] {
         for node in &mut cluster.nodes {
             let snapshot = (
@@ -303,7 +315,7 @@ async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
                 .into_iter()
                 .chain([snapshot])
             {
-                node.change_environment(&name, Some(value));
+                node.set_env_var(&name, Some(value));
             }
             node.start();
         }
@@ -311,16 +323,16 @@ async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
         for host in [0, 1, 0].map(|node| cluster.network().host(node).address()) {
             if window == "current" {
                 Client::new("client")
-                    .try_get((host, PORT).into())
+                    .try_get((host, FIRST_GATEWAY_PORT).into())
                     .await
                     .expect("it is answered");
             }
         }
         for node in &cluster.nodes {
-            let limits = node.json("/v1/limits").await.unwrap();
+            let limits = node.fetch_admin_json("/v1/limits").await.unwrap();
             let rule = limits["rules"][0]["name"].as_str().unwrap();
             let page = node
-                .json(&format!("/v1/usage?rule={rule}&window={window}"))
+                .fetch_admin_json(&format!("/v1/usage?rule={rule}&window={window}"))
                 .await
                 .unwrap();
             assert_eq!(page["usage"][0]["used"], 3, "{window}: {page}");

@@ -10,15 +10,15 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use cluster_tests::clients::failover::total_hits;
+use cluster_tests::clients::failover::fetch_total_hits;
 use cluster_tests::clients::traffic::Traffic;
 use cluster_tests::discovery::dns_server::NameServer;
-use cluster_tests::discovery::pods::{IpFamily, PodSettings, SERVICE};
+use cluster_tests::discovery::pods::{HEADLESS_SERVICE_NAME, IpFamily, PodSettings};
 use cluster_tests::{Client, DEADLINE, Network, Node, Pods, Window, wait_until};
 use hyper::StatusCode;
 
 /// Longest that anything may take here; without a search of its own, chitchat needs a minute.
-const MOST: Duration = Duration::from_secs(20);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Whom to ask is written after the start of some containers, and may change later.
 #[tokio::test]
@@ -28,25 +28,25 @@ async fn the_name_of_an_upstream_is_found_once_resolv_conf_says_whom_to_ask() {
         upstream_host: Some("app"),
         ..PodSettings::default()
     };
-    let mut pods = Pods::prepare(1, settings).await;
+    let mut pods = Pods::create_unstarted(1, settings).await;
     pods.dns.publish("app", &[Network::BRIDGE_IPV4.into()]);
     let nobody = "nameserver 10.77.0.99\noptions timeout:1 attempts:1\n";
     for former in [None, Some(nobody)] {
         pods.dns.replace_resolv_conf(former);
         pods.start(0..1);
-        pods.all[0].await_ready().await;
-        let mut client = Client::new(Traffic::IDENTITY);
-        let status = client.get(&pods.all[0]).await.status;
+        pods.nodes[0].await_ready().await;
+        let mut client = Client::new(Traffic::CLIENT_IDENTITY);
+        let status = client.get(&pods.nodes[0]).await.status;
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{former:?}");
         pods.dns.write_resolv_conf();
         wait_until("the upstream is found", DEADLINE, async || {
-            match client.get(&pods.all[0]).await.status {
+            match client.get(&pods.nodes[0]).await.status {
                 StatusCode::OK => Ok(()),
                 status => Err(format!("{status} after {former:?}")),
             }
         })
         .await;
-        pods.all[0].kill();
+        pods.nodes[0].kill();
     }
 }
 
@@ -68,28 +68,31 @@ async fn pods_that_can_ask_no_name_server_serve_and_meet_once_they_can() {
         ),
         ("a silent name server", NameServer::pause, NameServer::resume),
     ];
-    let mut pods = Pods::prepare(3, PodSettings::default()).await;
-    pods.publish(0..3);
+    let mut pods = Pods::create_unstarted(3, PodSettings::default()).await;
+    pods.publish_in_dns(0..3);
     for (trouble, begin, end) in troubles {
         begin(&pods.dns);
         pods.start(0..3);
         let mut client = Client::new(trouble);
-        for pod in &mut pods.all {
+        for pod in &mut pods.nodes {
             pod.await_ready().await;
             assert_eq!(client.get(pod).await.status, StatusCode::OK, "{trouble}");
-            let failed = pod.metric("weir_discovery_lookups_total", "failed").await;
+            let failed = pod.fetch_metric("weir_discovery_lookups_total", "failed").await;
             assert!(failed.as_ref().is_ok_and(|times| *times > 0.0), "{failed:?}");
-            assert_eq!(pod.peers("live").await, Ok(Vec::new()), "{trouble}");
-            assert_eq!(pod.metric("weir_discovery_name_failing", "").await, Ok(1.0));
-            let alone = pod.metric("weir_alone_seconds", "").await;
+            assert_eq!(pod.peer_ids_in_state("live").await, Ok(Vec::new()), "{trouble}");
+            assert_eq!(pod.fetch_metric("weir_discovery_name_failing", "").await, Ok(1.0));
+            let alone = pod.fetch_metric("weir_alone_seconds", "").await;
             assert!(alone.as_ref().is_ok_and(|time| *time > 0.0), "{alone:?}");
-            let peers = pod.json("/v1/peers").await.expect("the admin API answers");
+            let peers = pod
+                .fetch_admin_json("/v1/peers")
+                .await
+                .expect("the admin API answers");
             assert!(peers["names"][0]["error"].is_string(), "{trouble}: {peers}");
         }
         end(&pods.dns);
         let took = pods.await_peers(&[0, 1, 2], Instant::now()).await;
         println!("FIGURE {trouble}: 3 pods see each other {took:.2?} after that is over");
-        pods.all.iter_mut().for_each(Node::kill);
+        pods.nodes.iter_mut().for_each(Node::kill);
     }
 }
 
@@ -101,8 +104,8 @@ async fn a_host_sees_the_records_of_the_moment_through_its_search_domains() {
     let server = NameServer::start(&network).await;
     network.set_etc_dir(&server.etc_dir());
     let look_up = || {
-        let ask = format!("getent ahostsv4 {SERVICE} || true");
-        let output = network.host(0).output("sh", &["-c", &ask]);
+        let ask = format!("getent ahostsv4 {HEADLESS_SERVICE_NAME} || true");
+        let output = network.host(0).run_command("sh", &["-c", &ask]);
         let addresses = output.lines().filter_map(|line| line.split(' ').next());
         let mut found: Vec<String> = addresses.map(str::to_owned).collect();
         found.sort();
@@ -111,11 +114,11 @@ async fn a_host_sees_the_records_of_the_moment_through_its_search_domains() {
     };
     let ip = |last| IpAddr::from([10, 77, 0, last]);
     assert_eq!(look_up(), Vec::<String>::new());
-    server.publish(SERVICE, &[ip(11), ip(12)]);
+    server.publish(HEADLESS_SERVICE_NAME, &[ip(11), ip(12)]);
     assert_eq!(look_up(), ["10.77.0.11", "10.77.0.12"]);
-    server.publish(SERVICE, &[ip(12)]);
+    server.publish(HEADLESS_SERVICE_NAME, &[ip(12)]);
     assert_eq!(look_up(), ["10.77.0.12"]);
-    server.publish_empty(SERVICE);
+    server.publish_empty(HEADLESS_SERVICE_NAME);
     assert_eq!(look_up(), Vec::<String>::new());
 }
 
@@ -123,15 +126,15 @@ async fn a_host_sees_the_records_of_the_moment_through_its_search_domains() {
 async fn pods_that_start_at_once_see_each_other_at_once() {
     cluster_tests::require!(Namespaces, DnsServer);
     for count in [1, 3, 10] {
-        let mut pods = Pods::prepare(count, PodSettings::default()).await;
+        let mut pods = Pods::create_unstarted(count, PodSettings::default()).await;
         let all: Vec<usize> = (0..count).collect();
-        pods.publish(0..count);
+        pods.publish_in_dns(0..count);
         let started = Instant::now();
         pods.start(0..count);
         let took = pods.await_peers(&all, started).await;
         println!("FIGURE {count} pods listed at boot: see each other {took:.2?} after the first was started");
-        assert!(took < MOST);
-        for pod in &mut pods.all {
+        assert!(took < DISCOVERY_TIMEOUT);
+        for pod in &mut pods.nodes {
             pod.await_ready().await;
         }
         println!(
@@ -152,12 +155,14 @@ async fn pods_that_start_at_once_see_each_other_at_once() {
 #[tokio::test]
 async fn pods_whose_records_come_late_see_each_other_soon_after() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(3, PodSettings::default()).await;
+    let mut pods = Pods::create_unstarted(3, PodSettings::default()).await;
     pods.start(0..3);
     let looked = async |pods: &Pods, times: f64| {
-        for pod in &pods.all {
+        for pod in &pods.nodes {
             wait_until("it looks on", DEADLINE, async || {
-                let looks = pod.metric("weir_discovery_lookups_total", "nothing").await?;
+                let looks = pod
+                    .fetch_metric("weir_discovery_lookups_total", "nothing")
+                    .await?;
                 if looks >= times {
                     Ok(())
                 } else {
@@ -169,15 +174,15 @@ async fn pods_whose_records_come_late_see_each_other_soon_after() {
     };
     // The fourth look is two seconds after the first.
     looked(&pods, 4.0).await;
-    pods.dns.publish_empty(SERVICE);
+    pods.dns.publish_empty(HEADLESS_SERVICE_NAME);
     looked(&pods, 6.0).await;
-    for pod in &mut pods.all {
+    for pod in &mut pods.nodes {
         pod.await_ready().await;
     }
-    pods.publish(0..3);
+    pods.publish_in_dns(0..3);
     let took = pods.await_peers(&[0, 1, 2], Instant::now()).await;
     println!("FIGURE records late: 3 pods see each other {took:.2?} after their records appear");
-    assert!(took < MOST);
+    assert!(took < DISCOVERY_TIMEOUT);
 }
 
 /// As in managed clusters, where CoreDNS keeps an answer for half a minute: also that there is nobody yet.
@@ -185,39 +190,42 @@ async fn pods_whose_records_come_late_see_each_other_soon_after() {
 async fn pods_have_one_limit_once_they_are_ready_though_a_cache_says_that_there_is_nobody() {
     cluster_tests::require!(Namespaces, DnsServer);
     let settings = PodSettings {
-        limit: 5,
+        hit_limit: 5,
         ..PodSettings::default()
     };
-    let mut pods = Pods::prepare(3, settings).await;
+    let mut pods = Pods::create_unstarted(3, settings).await;
     pods.dns.add_cache(&pods.network).await;
     pods.start(0..3);
-    for pod in &pods.all {
+    for pod in &pods.nodes {
         wait_until("it was told that there is nobody", DEADLINE, async || {
-            match pod.metric("weir_discovery_lookups_total", "nothing").await? {
+            match pod
+                .fetch_metric("weir_discovery_lookups_total", "nothing")
+                .await?
+            {
                 0.0 => Err("it has not asked yet".to_owned()),
                 _ => Ok(()),
             }
         })
         .await;
     }
-    pods.publish(0..3);
+    pods.publish_in_dns(0..3);
     let published = Instant::now();
-    for pod in &mut pods.all {
+    for pod in &mut pods.nodes {
         pod.await_ready().await;
     }
     println!(
         "FIGURE behind a cache: 3 pods are ready {:.2?} after their records appear",
         published.elapsed()
     );
-    for pod in &pods.all {
-        let live = pod.peers("live").await;
+    for pod in &pods.nodes {
+        let live = pod.peer_ids_in_state("live").await;
         assert!(
             live.as_ref().is_ok_and(|live| !live.is_empty()),
             "{} counts alone",
             pod.id()
         );
     }
-    hold_a_limit_of_five(&pods).await;
+    assert_shared_limit_of_five(&pods).await;
 }
 
 /// Two clusters that began apart, each of which knows nothing of the other: only the search of those who have peers
@@ -225,25 +233,25 @@ async fn pods_have_one_limit_once_they_are_ready_though_a_cache_says_that_there_
 #[tokio::test]
 async fn islands_merge_once_dns_shows_both() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(6, PodSettings::default()).await;
+    let mut pods = Pods::create_unstarted(6, PodSettings::default()).await;
     pods.network.partition(&[&[0, 1, 2], &[3, 4, 5]]);
     for island in [0..3, 3..6] {
-        pods.publish(island.clone());
+        pods.publish_in_dns(island.clone());
         pods.start(island.clone());
         pods.await_peers(&island.collect::<Vec<_>>(), Instant::now())
             .await;
     }
     let mut client = Client::new("client");
     for pod in [0, 3] {
-        assert_eq!(client.get(&pods.all[pod]).await.status, StatusCode::OK);
+        assert_eq!(client.get(&pods.nodes[pod]).await.status, StatusCode::OK);
     }
-    pods.publish(0..6);
+    pods.publish_in_dns(0..6);
     pods.network.heal();
     let took = pods.await_peers(&[0, 1, 2, 3, 4, 5], Instant::now()).await;
     println!("FIGURE islands: two clusters of 3 are one {took:.2?} after DNS shows both");
-    assert!(took < MOST);
+    assert!(took < DISCOVERY_TIMEOUT);
     wait_until("the counts of both are one", DEADLINE, async || {
-        match client.get(&pods.all[5]).await.remaining() {
+        match client.get(&pods.nodes[5]).await.remaining_hits() {
             Some(remaining) if remaining < 1_000 - 3 => Ok(()),
             remaining => Err(format!("{remaining:?} remain")),
         }
@@ -254,19 +262,21 @@ async fn islands_merge_once_dns_shows_both() {
 #[tokio::test]
 async fn a_pod_of_another_cluster_at_a_listed_address_stays_a_stranger() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(4, PodSettings::default()).await;
+    let mut pods = Pods::create_unstarted(4, PodSettings::default()).await;
     pods.start(0..3);
-    pods.publish(0..3);
+    pods.publish_in_dns(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
     pods.stop(2..3).await;
     // Its address is somebody else's now, and the record is stale. Nobody was ever at the other address.
     pods.move_to_other_cluster(2);
-    pods.publish(0..4);
+    pods.publish_in_dns(0..4);
     pods.start(2..3);
-    pods.all[2].await_ready().await;
+    pods.nodes[2].await_ready().await;
     for (pod, name) in [(2, "the stranger"), (0, "a member")] {
         wait_until("both refuse each other", DEADLINE, async || {
-            let refused = pods.all[pod].metric("weir_gossip_dropped_total", "").await?;
+            let refused = pods.nodes[pod]
+                .fetch_metric("weir_gossip_dropped_total", "")
+                .await?;
             if refused > 0.0 {
                 Ok(())
             } else {
@@ -282,34 +292,34 @@ async fn a_pod_of_another_cluster_at_a_listed_address_stays_a_stranger() {
 #[tokio::test]
 async fn the_example_of_a_headless_service_is_one_limit_for_all_pods() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(3, PodSettings::default()).await;
+    let mut pods = Pods::create_unstarted(3, PodSettings::default()).await;
     let upstream = format!("http://{}", pods.upstream.address());
-    pods.use_example("headless-service.yaml", &[("http://app:80", &upstream)]);
-    pods.publish(0..3);
+    pods.use_example_config("headless-service.yaml", &[("http://app:80", &upstream)]);
+    pods.publish_in_dns(0..3);
     pods.start(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
-    for pod in &mut pods.all {
+    for pod in &mut pods.nodes {
         pod.await_ready().await;
     }
     let minute = Window::current(Duration::from_secs(60));
     if minute.remaining_ms() < 15_000 {
         minute.next().await_start().await;
     }
-    hold_a_limit_of_five(&pods).await;
+    assert_shared_limit_of_five(&pods).await;
 }
 
 /// Each of the three pods hears of every hit before the next one.
-async fn hold_a_limit_of_five(pods: &Pods) {
+async fn assert_shared_limit_of_five(pods: &Pods) {
     let mut client = Client::new("client");
     for (hit, pod) in (1_u64..=7).zip((0..3).cycle()) {
-        let answer = client.get(&pods.all[pod]).await;
+        let answer = client.get(&pods.nodes[pod]).await;
         let is_admitted = answer.status == StatusCode::OK;
         assert_eq!(is_admitted, hit <= 5, "hit {hit}: {}", answer.status);
-        for pod in &pods.all {
+        for pod in &pods.nodes {
             wait_until(
                 "each pod knows the hits of all",
                 DEADLINE,
-                async || match total_hits(pod.admin()).await? {
+                async || match fetch_total_hits(pod.admin_address()).await? {
                     known if known == hit.min(5) => Ok(()),
                     known => Err(format!("{} knows {known}", pod.id())),
                 },
@@ -323,23 +333,23 @@ async fn hold_a_limit_of_five(pods: &Pods) {
 #[tokio::test]
 async fn long_answers_come_over_tcp() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(2, PodSettings::default()).await;
+    let mut pods = Pods::create_unstarted(2, PodSettings::default()).await;
     let gone = (1..=250).map(|last| IpAddr::from([10, 77, 1, last]));
     let listed: Vec<IpAddr> = gone.chain(pods.addresses(&[0, 1])).collect();
-    pods.dns.publish(SERVICE, &listed);
+    pods.dns.publish(HEADLESS_SERVICE_NAME, &listed);
     pods.start(0..2);
     pods.await_peers(&[0, 1], Instant::now()).await;
-    let addresses = pods.all[0].metric("weir_discovery_addresses", "").await;
+    let addresses = pods.nodes[0].fetch_metric("weir_discovery_addresses", "").await;
     assert_eq!(addresses, Ok(252.0));
 }
 
 /// So many pods of which DNS lists an IPv4 address and an IPv6 address, and the latter.
-async fn of_both_families(count: usize) -> (Pods, Vec<IpAddr>) {
+async fn prepare_dual_stack_pods(count: usize) -> (Pods, Vec<IpAddr>) {
     let settings = PodSettings {
         gossip_listen: "[::]:7946",
         ..PodSettings::default()
     };
-    let pods = Pods::prepare(count, settings).await;
+    let pods = Pods::create_unstarted(count, settings).await;
     pods.network.add_ipv6();
     let all: Vec<usize> = (0..count).collect();
     let ipv6: Vec<IpAddr> = all
@@ -347,7 +357,7 @@ async fn of_both_families(count: usize) -> (Pods, Vec<IpAddr>) {
         .map(|pod| pods.network.host(*pod).ipv6().into())
         .collect();
     let listed = [pods.addresses(&all), ipv6.clone()].concat();
-    pods.dns.publish(SERVICE, &listed);
+    pods.dns.publish(HEADLESS_SERVICE_NAME, &listed);
     (pods, ipv6)
 }
 
@@ -355,11 +365,11 @@ async fn of_both_families(count: usize) -> (Pods, Vec<IpAddr>) {
 #[tokio::test]
 async fn a_lone_pod_of_both_address_families_waits_for_nobody() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let (mut pods, _) = of_both_families(1).await;
+    let (mut pods, _) = prepare_dual_stack_pods(1).await;
     // Longer than the test waits: a pod that takes its other address for a peer is not ready in time.
-    pods.all[0].change_environment("WEIR_JOIN_GRACE", Some("5m".to_owned()));
+    pods.nodes[0].set_env_var("WEIR_JOIN_GRACE", Some("5m".to_owned()));
     pods.start(0..1);
-    pods.all[0].await_ready().await;
+    pods.nodes[0].await_ready().await;
 }
 
 /// Only the SRV records know the port, and each target has to be looked up.
@@ -370,9 +380,9 @@ async fn srv_records_bring_their_ports() {
         gossip_port: 1,
         ..PodSettings::default()
     };
-    let mut pods = Pods::prepare(3, settings).await;
-    let targets: Vec<SocketAddr> = pods.all.iter().map(Node::gossip).collect();
-    pods.dns.publish_srv(SERVICE, &targets);
+    let mut pods = Pods::create_unstarted(3, settings).await;
+    let targets: Vec<SocketAddr> = pods.nodes.iter().map(Node::gossip_address).collect();
+    pods.dns.publish_srv(HEADLESS_SERVICE_NAME, &targets);
     pods.start(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
 }
@@ -381,13 +391,13 @@ async fn srv_records_bring_their_ports() {
 #[tokio::test]
 async fn pods_of_both_address_families_are_one_cluster() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let (mut pods, ipv6) = of_both_families(3).await;
+    let (mut pods, ipv6) = prepare_dual_stack_pods(3).await;
     pods.set_pod_ip(1, Some(ipv6[1]));
     pods.set_pod_ip(2, None);
     pods.start(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
-    let view = pods.all[0]
-        .json("/v1/peers")
+    let view = pods.nodes[0]
+        .fetch_admin_json("/v1/peers")
         .await
         .expect("the admin API answers");
     let addresses = view["peers"].as_array().expect("a list").iter();
@@ -397,14 +407,14 @@ async fn pods_of_both_address_families_are_one_cluster() {
     assert_eq!(addresses.len(), 2);
     assert!(addresses.contains(&"[fd00:77::c]:7946"), "{addresses:?}");
     let mut client = Client::new("client");
-    for pod in &pods.all {
+    for pod in &pods.nodes {
         assert_eq!(client.get(pod).await.status, StatusCode::OK);
     }
-    for pod in &pods.all {
+    for pod in &pods.nodes {
         wait_until(
             "each pod knows the hits of all",
             DEADLINE,
-            async || match total_hits(pod.admin()).await? {
+            async || match fetch_total_hits(pod.admin_address()).await? {
                 3 => Ok(()),
                 known => Err(format!("{} knows {known}", pod.id())),
             },
@@ -417,21 +427,21 @@ async fn pods_of_both_address_families_are_one_cluster() {
 async fn pods_that_have_ipv6_addresses_alone_are_one_cluster_with_one_limit() {
     cluster_tests::require!(Namespaces, DnsServer);
     let settings = PodSettings {
-        limit: 5,
+        hit_limit: 5,
         gossip_listen: "[::]:7946",
         ip_family: IpFamily::Ipv6,
         ..PodSettings::default()
     };
-    let mut pods = Pods::prepare(3, settings).await;
+    let mut pods = Pods::create_unstarted(3, settings).await;
     for pod in 0..3 {
-        let routes = pods.network.host(pod).output("ip", &["-4", "route"]);
+        let routes = pods.network.host(pod).run_command("ip", &["-4", "route"]);
         assert_eq!(routes, "", "no way leads to an IPv4 address");
     }
-    pods.publish(0..3);
+    pods.publish_in_dns(0..3);
     pods.start(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
-    for pod in &mut pods.all {
+    for pod in &mut pods.nodes {
         pod.await_ready().await;
     }
-    hold_a_limit_of_five(&pods).await;
+    assert_shared_limit_of_five(&pods).await;
 }

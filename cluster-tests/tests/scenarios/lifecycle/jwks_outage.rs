@@ -13,7 +13,7 @@ const JWKS: &str =
     r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
 
 /// Starts an issuer that works while `is_up`, and returns a configuration for it.
-async fn issuer(is_up: Arc<AtomicBool>) -> String {
+async fn start_jwt_issuer(is_up: Arc<AtomicBool>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("a bound socket");
     tokio::spawn(async move {
@@ -38,9 +38,9 @@ async fn issuer(is_up: Arc<AtomicBool>) -> String {
     )
 }
 
-async fn shows(node: &Node, text: &str) {
+async fn await_status_text(node: &Node, text: &str) {
     wait_until(text, DEADLINE, async || {
-        match node.json("/v1/status").await?.to_string() {
+        match node.fetch_admin_json("/v1/status").await?.to_string() {
             status if status.contains(text) => Ok(()),
             status => Err(status),
         }
@@ -51,22 +51,26 @@ async fn shows(node: &Node, text: &str) {
 #[tokio::test]
 async fn a_node_without_signing_keys_is_not_ready_while_a_peer_has_them() {
     let is_up = Arc::new(AtomicBool::new(true));
-    let config = issuer(Arc::clone(&is_up)).await;
-    let mut cluster = Cluster::with_limit(9).nodes(2).config(&config).start().await;
+    let config = start_jwt_issuer(Arc::clone(&is_up)).await;
+    let mut cluster = Cluster::with_limit(9)
+        .node_count(2)
+        .config_yaml(&config)
+        .start()
+        .await;
     for node in &cluster.nodes {
         wait_until("the node has the keys", DEADLINE, async || {
-            node.log()
+            node.read_log()
                 .contains("fetched JWKS")
                 .then_some(())
-                .ok_or_else(|| node.log())
+                .ok_or_else(|| node.read_log())
         })
         .await;
     }
     is_up.store(false, SeqCst);
     let new = cluster.add_node();
-    shows(new, "waiting for JWT signing keys").await;
-    assert!(new.json("/servingz").await.is_err());
-    shows(&cluster.nodes[0], "signing-keys-missing").await;
+    await_status_text(new, "waiting for JWT signing keys").await;
+    assert!(new.fetch_admin_json("/servingz").await.is_err());
+    await_status_text(&cluster.nodes[0], "signing-keys-missing").await;
 
     // With no node left that has the keys, serving the other routes is better than serving nothing.
     cluster.nodes[..2].iter().for_each(Node::terminate);

@@ -8,11 +8,11 @@ use cluster_tests::host::clock;
 use cluster_tests::{Cluster, Node, binary};
 
 /// When node `a` of a three-node cluster wrote `v0.4.0`, in Unix milliseconds.
-const WRITTEN_AT: u64 = 1_798_548_120_933;
+const SNAPSHOT_WRITTEN_AT_MS: u64 = 1_798_548_120_933;
 
 /// Returns the number of requests that `node` admits before the first denial.
-async fn remaining(node: &Node, route: &str, client: &str) -> u32 {
-    let mut connection = RawConnection::open(node.listen())
+async fn count_admitted_until_denied(node: &Node, route: &str, client: &str) -> u32 {
+    let mut connection = RawConnection::open(node.proxy_address())
         .await
         .expect("the node listens");
     for admitted in 0..50 {
@@ -25,22 +25,26 @@ async fn remaining(node: &Node, route: &str, client: &str) -> u32 {
     panic!("{route} does not limit {client}");
 }
 
-fn released(name: &str) -> PathBuf {
+fn released_snapshot_dir(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots").join(name)
 }
 
 /// Starts a node from a copy in `folder` of the files in `released`, a minute after they were `written_at`.
-async fn restore(released: &Path, folder: &Path, written_at: u64) -> Cluster {
+async fn start_from_released_snapshot(released: &Path, folder: &Path, written_at: u64) -> Cluster {
     for file in ["snapshot", "snapshot.clients"] {
         fs::copy(released.join(file), folder.join(file)).expect("the file can be copied");
     }
-    let mut environment = clock::skewed_clock_env((written_at as f64 - clock::now() as f64) / 1000.0 + 60.0);
+    let mut environment =
+        clock::skewed_clock_env((written_at as f64 - clock::now_unix_ms() as f64) / 1000.0 + 60.0);
     environment.push((
         "WEIR_SNAPSHOT".to_owned(),
         folder.join("snapshot").display().to_string(),
     ));
     let config = fs::read_to_string(released.join("weir.yaml")).expect("the file exists");
-    let builder = Cluster::with_limit(1).unlimited().nodes(1).config(&config);
+    let builder = Cluster::with_limit(1)
+        .without_rate_limit()
+        .node_count(1)
+        .config_yaml(&config);
     builder.environment(0, environment).start().await
 }
 
@@ -49,8 +53,11 @@ async fn restore(released: &Path, folder: &Path, written_at: u64) -> Cluster {
 #[tokio::test]
 async fn the_current_and_the_previous_report_of_0_4_0_open_whole() {
     cluster_tests::require!(FakeTime);
-    let (released, folder) = (released("v0.4.0-reports"), tempfile::tempdir().unwrap());
-    let mut cluster = restore(&released, folder.path(), 1_796_086_811_003).await;
+    let (released, folder) = (
+        released_snapshot_dir("v0.4.0-reports"),
+        tempfile::tempdir().unwrap(),
+    );
+    let mut cluster = start_from_released_snapshot(&released, folder.path(), 1_796_086_811_003).await;
     let node = &mut cluster.nodes[0];
     let sorted = |csv: &str| {
         let mut lines: Vec<_> = csv.lines().map(str::to_owned).collect();
@@ -67,7 +74,7 @@ async fn the_current_and_the_previous_report_of_0_4_0_open_whole() {
                 window,
                 "--require-complete",
             ];
-            let output = binary::run_with_admin(node.admin(), &args).await;
+            let output = binary::run_weir_with_admin(node.admin_address(), &args).await;
             let expected = fs::read_to_string(released.join(format!("{window}.csv"))).unwrap();
             let exported = String::from_utf8(output.stdout).unwrap();
             assert_eq!(
@@ -88,10 +95,19 @@ async fn the_current_and_the_previous_report_of_0_4_0_open_whole() {
 async fn a_snapshot_of_0_4_0_restores_counts_buckets_bans_runtime_limits_and_usage() {
     cluster_tests::require!(FakeTime);
     let folder = tempfile::tempdir().unwrap();
-    let cluster = restore(&released("v0.4.0"), folder.path(), WRITTEN_AT).await;
+    let cluster = start_from_released_snapshot(
+        &released_snapshot_dir("v0.4.0"),
+        folder.path(),
+        SNAPSHOT_WRITTEN_AT_MS,
+    )
+    .await;
     let node = &cluster.nodes[0];
 
-    let usage = binary::run_with_admin(node.admin(), &["usage", "--rule", "plan", "--format", "csv"]).await;
+    let usage = binary::run_weir_with_admin(
+        node.admin_address(),
+        &["usage", "--rule", "plan", "--format", "csv"],
+    )
+    .await;
     let usage = String::from_utf8(usage.stdout).unwrap();
     for (client, used, limit) in [
         ("plain", 6, 10),
@@ -122,7 +138,7 @@ async fn a_snapshot_of_0_4_0_restores_counts_buckets_bans_runtime_limits_and_usa
         ("banning", "plain", 0, "banned after repeated denials"),
     ] {
         assert_eq!(
-            remaining(node, route, client).await,
+            count_admitted_until_denied(node, route, client).await,
             expected,
             "{route}: {history}"
         );

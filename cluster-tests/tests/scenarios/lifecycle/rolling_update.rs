@@ -1,22 +1,25 @@
 //! Three processes are replaced one after the other while a client keeps calling.
 
-use cluster_tests::clients::failover::{FailoverClient, is_ready, total_hits};
+use cluster_tests::clients::failover::{FailoverClient, fetch_total_hits, is_ready};
 use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
 use hyper::StatusCode;
 use tokio::sync::watch;
 
-const LIMIT: u64 = 400;
-const IDENTITY: &str = "client";
+const HIT_LIMIT: u64 = 400;
+const CLIENT_IDENTITY: &str = "client";
 
 /// A quarter of the limit is kept for each replacement and for the time after the last, so that the
 /// limit is neither used up early nor still far at the end.
 #[tokio::test]
 async fn a_rolling_update_loses_no_count_and_no_request() {
     // Nothing is held back, so that every node can be asked for the exact total at any time.
-    let mut cluster = Cluster::with_limit(LIMIT).args(&["--epsilon", "0"]).start().await;
-    let allowance = watch::Sender::new(LIMIT / 4);
+    let mut cluster = Cluster::with_limit(HIT_LIMIT)
+        .args(&["--epsilon", "0"])
+        .start()
+        .await;
+    let allowance = watch::Sender::new(HIT_LIMIT / 4);
     let known = watch::Sender::new(0);
-    let mut caller = FailoverClient::new(IDENTITY, &cluster.nodes);
+    let mut caller = FailoverClient::new(CLIENT_IDENTITY, &cluster.nodes);
     let replace_all = async {
         for (step, node) in (2..).zip(&mut cluster.nodes) {
             node.terminate();
@@ -28,8 +31,8 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
             let more = progress.wait_for(|known| *known >= used + 10).await;
             let known = *more.expect("the sender outlives the update");
             node.start();
-            ready_with(node, known).await;
-            allowance.send_replace(step * LIMIT / 4);
+            await_ready_with_hits(node, known).await;
+            allowance.send_replace(step * HIT_LIMIT / 4);
         }
         // Whoever calls on after the last replacement is denied in the end.
         allowance.send_replace(u64::MAX);
@@ -39,20 +42,20 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
 
     println!(
         "answers {:?}, turned away {} times",
-        caller.response_counts(),
-        caller.failovers()
+        caller.counts_by_node_and_admission(),
+        caller.failover_count()
     );
-    assert_eq!(caller.admitted(), LIMIT);
+    assert_eq!(caller.admitted_count(), HIT_LIMIT);
     // A request that broke before its answer was never admitted either.
-    assert_eq!(cluster.upstream.count(IDENTITY), LIMIT);
+    assert_eq!(cluster.upstream.request_count(CLIENT_IDENTITY), HIT_LIMIT);
     assert!(
-        caller.failovers() >= 9,
+        caller.failover_count() >= 9,
         "each third of ten calls met a node that was away"
     );
     cluster.await_formed().await;
-    cluster.await_count(IDENTITY).await;
+    cluster.await_hits_replicated(CLIENT_IDENTITY).await;
     let node_ids: Vec<&str> = caller
-        .response_counts()
+        .counts_by_node_and_admission()
         .keys()
         .map(|(node, _)| node.as_str())
         .collect();
@@ -70,8 +73,10 @@ async fn a_restarted_node_is_not_ready_before_a_peer_has_told_it_the_counts() {
         .args(&["--join-grace", "300s"])
         .start()
         .await;
-    let mut client = Client::new(IDENTITY);
-    let first = client.synced_round_robin(&cluster, &cluster.nodes, 20).await;
+    let mut client = Client::new(CLIENT_IDENTITY);
+    let first = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 20)
+        .await;
     assert_eq!(first.admitted(), 20);
 
     cluster.nodes[2].kill();
@@ -80,9 +85,9 @@ async fn a_restarted_node_is_not_ready_before_a_peer_has_told_it_the_counts() {
     let node = &cluster.nodes[2];
     wait_until("it calls its seeds again and again", DEADLINE, async || {
         let sent = node
-            .metric("weir_gossip_datagrams_total", "direction=\"sent\"")
+            .fetch_metric("weir_gossip_datagrams_total", "direction=\"sent\"")
             .await?;
-        if is_ready(node.admin()).await {
+        if is_ready(node.admin_address()).await {
             panic!("ready with {sent} datagrams sent and nothing heard");
         }
         if sent >= 8.0 {
@@ -94,14 +99,16 @@ async fn a_restarted_node_is_not_ready_before_a_peer_has_told_it_the_counts() {
     .await;
 
     cluster.nodes[..2].iter().for_each(Node::resume);
-    ready_with(&mut cluster.nodes[2], 20).await;
+    await_ready_with_hits(&mut cluster.nodes[2], 20).await;
     let answer = client.get(&cluster.nodes[2]).await;
     assert_eq!(answer.status, StatusCode::TOO_MANY_REQUESTS);
 }
 
 /// Waits until `node` is ready; it then knows at least `known` hits, at its very first "ready".
-async fn ready_with(node: &mut Node, known: u64) {
+async fn await_ready_with_hits(node: &mut Node, known: u64) {
     node.await_ready().await;
-    let total = total_hits(node.admin()).await.expect("the admin API answers");
+    let total = fetch_total_hits(node.admin_address())
+        .await
+        .expect("the admin API answers");
     assert!(total >= known, "ready with {total} of {known} hits");
 }

@@ -16,15 +16,15 @@ use tokio::task::JoinSet;
 #[tokio::test]
 async fn sigterm_loses_no_request_in_flight() {
     const IN_FLIGHT: usize = 20;
-    let mut cluster = Cluster::with_limit(1_000).nodes(2).start().await;
+    let mut cluster = Cluster::with_limit(1_000).node_count(2).start().await;
     cluster.upstream.hold_responses();
-    let address = cluster.nodes[1].listen();
+    let address = cluster.nodes[1].proxy_address();
     let mut requests = JoinSet::new();
     for n in 0..IN_FLIGHT {
         requests.spawn(async move { Client::new(format!("client {n}")).try_get(address).await });
     }
     wait_until("all requests are in flight", DEADLINE, async || {
-        match cluster.upstream.held_responses() {
+        match cluster.upstream.held_response_count() {
             IN_FLIGHT => Ok(()),
             waiting => Err(format!("{waiting} are")),
         }
@@ -32,7 +32,7 @@ async fn sigterm_loses_no_request_in_flight() {
     .await;
 
     cluster.nodes[1].terminate();
-    refuses(address).await;
+    await_connection_refused(address).await;
     assert!(cluster.nodes[1].is_running(), "it waits for what is in flight");
     cluster.upstream.release_responses();
 
@@ -46,7 +46,7 @@ async fn sigterm_loses_no_request_in_flight() {
 /// The delay is longer than any test: only the second signal ends it.
 #[tokio::test]
 async fn a_node_that_is_to_stop_serves_on_until_load_balancers_know_or_it_is_told_again() {
-    let builder = Cluster::with_limit(100).nodes(2).drain_delay("1h");
+    let builder = Cluster::with_limit(100).node_count(2).drain_delay("1h");
     let mut cluster = builder.start().await;
     let mut client = Client::new("client");
     client.get(&cluster.nodes[0]).await;
@@ -54,7 +54,7 @@ async fn a_node_that_is_to_stop_serves_on_until_load_balancers_know_or_it_is_tol
     cluster.nodes[0].terminate();
     let node = &cluster.nodes[0];
     wait_until("it is not ready", DEADLINE, async || {
-        let answer = fetch(node.admin(), "/readyz")
+        let answer = fetch(node.admin_address(), "/readyz")
             .await
             .map_err(|error| format!("{error:#}"))?;
         match answer.status {
@@ -81,17 +81,20 @@ async fn a_node_that_is_to_stop_serves_on_until_load_balancers_know_or_it_is_tol
 #[tokio::test]
 async fn a_node_that_leaves_hands_over_every_count() {
     // In windows of an hour or more, small counts are sent after five seconds anyway.
-    let mut cluster = Cluster::with_limit(1_000).limit(1_000, "30m").start().await;
+    let mut cluster = Cluster::with_limit(1_000).rate_limit(1_000, "30m").start().await;
     let window = Window::current(Duration::from_secs(30 * 60));
     if window.remaining_ms() < 60_000 {
         window.next().await_start().await;
     }
     let mut clients: Vec<Client> = (0..200).map(|n| Client::new(format!("client {n}"))).collect();
     for client in &mut clients {
-        assert_eq!(client.round_robin(&cluster.nodes[2..], 2).await.admitted(), 2);
+        assert_eq!(
+            client.send_round_robin(&cluster.nodes[2..], 2).await.admitted(),
+            2
+        );
     }
     let known = cluster.nodes[0]
-        .json("/v1/limits")
+        .fetch_admin_json("/v1/limits")
         .await
         .expect("the admin API answers");
     assert_eq!(
@@ -105,13 +108,13 @@ async fn a_node_that_leaves_hands_over_every_count() {
 
     for client in &mut clients {
         assert_eq!(
-            client.get(&cluster.nodes[0]).await.remaining(),
+            client.get(&cluster.nodes[0]).await.remaining_hits(),
             Some(997),
             "{}",
             client.identity()
         );
         // Node a may hold its own hit back; the leaver's are known.
-        let remaining = client.get(&cluster.nodes[1]).await.remaining();
+        let remaining = client.get(&cluster.nodes[1]).await.remaining_hits();
         assert!(
             matches!(remaining, Some(996 | 997)),
             "{}: {remaining:?}",
@@ -134,27 +137,30 @@ async fn restarting_every_node_under_load_loses_no_request_and_no_count() {
     const LIMIT: u64 = 10_000_000;
     // Nothing is held back, so that every node comes to know the exact total.
     let mut cluster = Cluster::with_limit(LIMIT).args(&["--epsilon", "0"]).start().await;
-    let load = Load::start(&cluster);
+    let load = BackgroundLoad::start(&cluster);
     for index in 0..cluster.nodes.len() {
         cluster.upstream.hold_responses();
-        load.all_in_flight(&cluster).await;
-        load.take_out(index);
+        load.await_all_requests_in_flight(&cluster).await;
+        load.remove_from_rotation(index);
         cluster.nodes[index].terminate();
-        refuses(cluster.nodes[index].listen()).await;
+        await_connection_refused(cluster.nodes[index].proxy_address()).await;
         cluster.upstream.release_responses();
         assert!(cluster.nodes[index].await_exit().await.success());
 
         cluster.nodes[index].start();
         cluster.await_formed().await;
-        load.put_back(index).await;
+        load.return_to_rotation(index).await;
     }
-    let admitted = load.stop().await;
+    let admitted = load.stop_and_count_responses().await;
 
-    assert_eq!(cluster.upstream.count(Load::IDENTITY), admitted);
+    assert_eq!(
+        cluster.upstream.request_count(BackgroundLoad::CLIENT_IDENTITY),
+        admitted
+    );
     for node in &cluster.nodes {
         let what = format!("node {} knows all {admitted} hits", node.id());
         wait_until(&what, DEADLINE, async || {
-            let limits = node.json("/v1/limits?limit=1").await?;
+            let limits = node.fetch_admin_json("/v1/limits?limit=1").await?;
             match limits["limits"][0]["total"].as_u64() {
                 Some(total) if total == admitted => Ok(()),
                 other => Err(format!("it knows {other:?}")),
@@ -162,16 +168,16 @@ async fn restarting_every_node_under_load_loses_no_request_and_no_count() {
         })
         .await;
     }
-    let remaining = Client::new(Load::IDENTITY)
+    let remaining = Client::new(BackgroundLoad::CLIENT_IDENTITY)
         .get(&cluster.nodes[0])
         .await
-        .remaining();
+        .remaining_hits();
     assert_eq!(remaining, Some(LIMIT - admitted - 1));
 }
 
 /// Waits until nobody listens at `address` any more. Sends nothing: a request that is still taken would
 /// have to be answered.
-pub(crate) async fn refuses(address: SocketAddr) {
+pub(crate) async fn await_connection_refused(address: SocketAddr) {
     let what = format!("{address} refuses new clients");
     wait_until(&what, DEADLINE, async || {
         match TcpStream::connect(address).await {
@@ -184,48 +190,48 @@ pub(crate) async fn refuses(address: SocketAddr) {
 
 /// Clients of one identity that keep every node busy, and leave out nodes that are about to stop, as a
 /// load balancer does.
-struct Load {
-    rotation: Arc<Rotation>,
+struct BackgroundLoad {
+    rotation: Arc<LoadBalancerPool>,
     workers: JoinSet<u64>,
 }
 
 #[derive(Default)]
-struct Rotation {
-    nodes: Mutex<Vec<Member>>,
-    stopped: AtomicBool,
+struct LoadBalancerPool {
+    nodes: Mutex<Vec<PoolMember>>,
+    is_stopped: AtomicBool,
 }
 
-struct Member {
+struct PoolMember {
     address: SocketAddr,
-    included: bool,
-    answered: u64,
+    is_in_rotation: bool,
+    answered_count: u64,
 }
 
-impl Load {
-    const IDENTITY: &str = "load";
+impl BackgroundLoad {
+    const CLIENT_IDENTITY: &str = "load";
     const WORKERS_PER_NODE: usize = 2;
 
     fn start(cluster: &Cluster) -> Self {
-        let members = cluster.nodes.iter().map(|node| Member {
-            address: node.listen(),
-            included: true,
-            answered: 0,
+        let members = cluster.nodes.iter().map(|node| PoolMember {
+            address: node.proxy_address(),
+            is_in_rotation: true,
+            answered_count: 0,
         });
-        let rotation = Arc::new(Rotation {
+        let rotation = Arc::new(LoadBalancerPool {
             nodes: Mutex::new(members.collect()),
-            stopped: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         });
         let mut workers = JoinSet::new();
         for worker in 0..cluster.nodes.len() * Self::WORKERS_PER_NODE {
-            workers.spawn(Arc::clone(&rotation).work(worker % cluster.nodes.len()));
+            workers.spawn(Arc::clone(&rotation).send_until_stopped(worker % cluster.nodes.len()));
         }
         Self { rotation, workers }
     }
 
     /// Waits until every worker's request is at the upstream, which holds it.
-    async fn all_in_flight(&self, cluster: &Cluster) {
+    async fn await_all_requests_in_flight(&self, cluster: &Cluster) {
         wait_until("every worker has a request in flight", DEADLINE, async || {
-            let waiting = cluster.upstream.held_responses();
+            let waiting = cluster.upstream.held_response_count();
             if waiting == self.workers.len() {
                 Ok(())
             } else {
@@ -235,19 +241,19 @@ impl Load {
         .await;
     }
 
-    fn take_out(&self, index: usize) {
-        self.rotation.nodes()[index].included = false;
+    fn remove_from_rotation(&self, index: usize) {
+        self.rotation.nodes()[index].is_in_rotation = false;
     }
 
     /// Puts the node back and waits until it has answered again.
-    async fn put_back(&self, index: usize) {
+    async fn return_to_rotation(&self, index: usize) {
         let before = {
             let mut nodes = self.rotation.nodes();
-            nodes[index].included = true;
-            nodes[index].answered
+            nodes[index].is_in_rotation = true;
+            nodes[index].answered_count
         };
         wait_until("the node is used again", DEADLINE, async || {
-            if self.rotation.nodes()[index].answered > before {
+            if self.rotation.nodes()[index].answered_count > before {
                 Ok(())
             } else {
                 Err("not yet".to_owned())
@@ -257,8 +263,8 @@ impl Load {
     }
 
     /// Stops, and tells how many requests were answered with 200: all.
-    async fn stop(mut self) -> u64 {
-        self.rotation.stopped.store(true, Ordering::Relaxed);
+    async fn stop_and_count_responses(mut self) -> u64 {
+        self.rotation.is_stopped.store(true, Ordering::Relaxed);
         let mut answered = 0;
         while let Some(worker) = self.workers.join_next().await {
             answered += worker.expect("no request was lost");
@@ -267,32 +273,32 @@ impl Load {
     }
 }
 
-impl Rotation {
-    fn nodes(&self) -> MutexGuard<'_, Vec<Member>> {
+impl LoadBalancerPool {
+    fn nodes(&self) -> MutexGuard<'_, Vec<PoolMember>> {
         self.nodes.lock().expect("no holder of this lock panics")
     }
 
     /// The node `home`, or the next one that is not left out.
-    fn pick(&self, home: usize) -> (usize, SocketAddr) {
+    fn pick_node(&self, home: usize) -> (usize, SocketAddr) {
         let nodes = self.nodes();
         let index = (home..home + nodes.len())
             .map(|index| index % nodes.len())
-            .find(|&index| nodes[index].included);
+            .find(|&index| nodes[index].is_in_rotation);
         let index = index.expect("one node at a time is left out");
         (index, nodes[index].address)
     }
 
-    async fn work(self: Arc<Self>, home: usize) -> u64 {
-        let mut client = Client::new(Load::IDENTITY);
+    async fn send_until_stopped(self: Arc<Self>, home: usize) -> u64 {
+        let mut client = Client::new(BackgroundLoad::CLIENT_IDENTITY);
         let mut answered = 0;
-        while !self.stopped.load(Ordering::Relaxed) {
-            let (index, address) = self.pick(home);
+        while !self.is_stopped.load(Ordering::Relaxed) {
+            let (index, address) = self.pick_node(home);
             let answer = client
                 .try_get(address)
                 .await
                 .unwrap_or_else(|error| panic!("{address}: {error:#}"));
             assert_eq!(answer.status, StatusCode::OK);
-            self.nodes()[index].answered += 1;
+            self.nodes()[index].answered_count += 1;
             answered += 1;
         }
         answered

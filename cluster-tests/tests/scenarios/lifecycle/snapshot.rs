@@ -6,25 +6,28 @@ use std::path::{Path, PathBuf};
 use cluster_tests::{Client, Cluster, DEADLINE, Node, binary, wait_until};
 
 /// Three nodes that write a snapshot every second, each its own, in `folder`.
-async fn keeping(folder: &Path, mode: &'static str) -> Cluster {
+async fn start_cluster_with_snapshots(folder: &Path, mode: &'static str) -> Cluster {
     let mut builder = Cluster::with_limit(5)
-        .mode(mode)
-        .config("limits: {snapshot: {interval: 1s}}\n");
+        .sync_mode(mode)
+        .config_yaml("limits: {snapshot: {interval: 1s}}\n");
     for (index, name) in ["a", "b", "c"].into_iter().enumerate() {
-        let file = file(folder, name).display().to_string();
+        let file = snapshot_path(folder, name).display().to_string();
         builder = builder.environment(index, vec![("WEIR_SNAPSHOT".to_owned(), file)]);
     }
     builder.start().await
 }
 
-fn file(folder: &Path, node: &str) -> PathBuf {
+fn snapshot_path(folder: &Path, node: &str) -> PathBuf {
     folder.join(format!("{node}.counts"))
 }
 
 /// Waits until every node has begun a snapshot after this call, and finished it.
-async fn kept(nodes: &[Node]) {
+async fn await_fresh_snapshots(nodes: &[Node]) {
     for node in nodes {
-        let written = async || node.metric("weir_snapshots_total", "outcome=\"written\"").await;
+        let written = async || {
+            node.fetch_metric("weir_snapshots_total", "outcome=\"written\"")
+                .await
+        };
         let before = written().await.unwrap_or(0.0);
         wait_until("two more snapshots are written", DEADLINE, async || {
             let now = written().await?;
@@ -39,19 +42,21 @@ async fn kept(nodes: &[Node]) {
 #[tokio::test]
 async fn a_quota_outlives_the_death_of_all_nodes_at_once_and_so_does_a_changed_limit() {
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = keeping(folder.path(), "gossip").await;
+    let mut cluster = start_cluster_with_snapshots(folder.path(), "gossip").await;
     let mut client = Client::new("client");
-    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 3).await;
+    let tally = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 3)
+        .await;
     assert_eq!(tally.admitted(), 3);
-    let admin = cluster.nodes[0].admin().to_string();
-    let set = move || binary::run(&["limits", "set", "default", "7/year", "--admin", &admin]);
+    let admin = cluster.nodes[0].admin_address().to_string();
+    let set = move || binary::run_weir(&["limits", "set", "default", "7/year", "--admin", &admin]);
     let set = tokio::task::spawn_blocking(set).await.unwrap();
     assert!(set.status.success(), "{set:?}");
-    kept(&cluster.nodes).await;
+    await_fresh_snapshots(&cluster.nodes).await;
     cluster.nodes.iter_mut().for_each(Node::kill);
     // Two of the three are lost or damaged: the third is enough for all.
-    fs::remove_file(file(folder.path(), "a")).unwrap();
-    let damaged = file(folder.path(), "b");
+    fs::remove_file(snapshot_path(folder.path(), "a")).unwrap();
+    let damaged = snapshot_path(folder.path(), "b");
     let mut bytes = fs::read(&damaged).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -59,24 +64,28 @@ async fn a_quota_outlives_the_death_of_all_nodes_at_once_and_so_does_a_changed_l
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.await_formed().await;
     assert!(
-        cluster.nodes[1].log().contains("failed to load the snapshot"),
+        cluster.nodes[1]
+            .read_log()
+            .contains("failed to load the snapshot"),
         "{}",
-        cluster.nodes[1].log()
+        cluster.nodes[1].read_log()
     );
-    cluster.await_count("client").await;
-    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 9).await;
+    cluster.await_hits_replicated("client").await;
+    let tally = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 9)
+        .await;
     assert_eq!(tally.admitted(), 4, "7 less 3");
-    assert_eq!(cluster.upstream.count("client"), 7);
+    assert_eq!(cluster.upstream.request_count("client"), 7);
 }
 
 #[tokio::test]
 async fn a_billing_period_is_replicated_changed_reset_and_restored() {
     const LIMIT: &str = "4/year@America/Santiago";
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = keeping(folder.path(), "gossip").await;
+    let mut cluster = start_cluster_with_snapshots(folder.path(), "gossip").await;
     let limits = async |node: &Node, args: &'static [&'static str]| {
-        let admin = node.admin().to_string();
-        let run = move || binary::run(&[&["limits", "--admin", &admin], args].concat());
+        let admin = node.admin_address().to_string();
+        let run = move || binary::run_weir(&[&["limits", "--admin", &admin], args].concat());
         let output = tokio::task::spawn_blocking(run).await.unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
@@ -84,14 +93,18 @@ async fn a_billing_period_is_replicated_changed_reset_and_restored() {
     limits(&cluster.nodes[0], &["set", "default", LIMIT]).await;
     assert!(limits(&cluster.nodes[1], &["list"]).await.contains(LIMIT));
     let mut client = Client::new("client");
-    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 3).await;
+    let tally = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 3)
+        .await;
     assert_eq!(tally.admitted(), 3);
-    kept(&cluster.nodes).await;
+    await_fresh_snapshots(&cluster.nodes).await;
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.await_formed().await;
-    cluster.await_count("client").await;
-    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 6).await;
+    cluster.await_hits_replicated("client").await;
+    let tally = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 6)
+        .await;
     assert_eq!(tally.admitted(), 1);
     let reset = limits(&cluster.nodes[2], &["reset", "default", "client"]).await;
     assert_eq!(reset, format!("default: reset; 4 of {LIMIT} remaining\n"));
@@ -101,17 +114,17 @@ async fn a_billing_period_is_replicated_changed_reset_and_restored() {
 async fn in_bounded_mode_a_billing_period_admits_exactly_its_limit() {
     // Only a node that starts alone gets the tokens of the current period. The others ask it for theirs.
     let mut cluster = Cluster::with_limit(9)
-        .limit(9, "year@Asia/Kathmandu")
-        .nodes(1)
-        .mode("bounded")
-        .config("bounded: {allow_long_windows: true, wait: 2s}\n")
+        .rate_limit(9, "year@Asia/Kathmandu")
+        .node_count(1)
+        .sync_mode("bounded")
+        .config_yaml("bounded: {allow_long_windows: true, wait: 2s}\n")
         .start()
         .await;
     cluster.add_node();
     cluster.add_node();
     cluster.await_formed().await;
     let tally = Client::new("client")
-        .synced_round_robin(&cluster, &cluster.nodes, 15)
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 15)
         .await;
     assert_eq!(tally.admitted(), 9);
 }
@@ -119,9 +132,9 @@ async fn in_bounded_mode_a_billing_period_admits_exactly_its_limit() {
 #[tokio::test]
 async fn a_stop_in_good_order_keeps_the_last_hit_and_in_local_mode_each_node_its_own() {
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = keeping(folder.path(), "local").await;
+    let mut cluster = start_cluster_with_snapshots(folder.path(), "local").await;
     let mut client = Client::new("client");
-    let tally = client.round_robin(&cluster.nodes, 12).await;
+    let tally = client.send_round_robin(&cluster.nodes, 12).await;
     assert_eq!(tally.admitted(), 12);
     cluster.nodes.iter().for_each(Node::terminate);
     for node in &mut cluster.nodes {
@@ -129,32 +142,32 @@ async fn a_stop_in_good_order_keeps_the_last_hit_and_in_local_mode_each_node_its
     }
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.await_formed().await;
-    let tally = client.round_robin(&cluster.nodes, 9).await;
+    let tally = client.send_round_robin(&cluster.nodes, 9).await;
     assert_eq!(tally.admitted(), 3, "one more on each of three nodes");
 }
 
 #[tokio::test]
 async fn in_bounded_mode_rights_that_were_spent_before_a_crash_stay_spent() {
     let folder = tempfile::tempdir().unwrap();
-    let snapshot = file(folder.path(), "a").display().to_string();
+    let snapshot = snapshot_path(folder.path(), "a").display().to_string();
     let mut cluster = Cluster::with_limit(10)
-        .nodes(1)
-        .mode("bounded")
-        .config("limits: {snapshot: {interval: 1s}}\nbounded: {allow_long_windows: true}\n")
+        .node_count(1)
+        .sync_mode("bounded")
+        .config_yaml("limits: {snapshot: {interval: 1s}}\nbounded: {allow_long_windows: true}\n")
         .environment(0, vec![("WEIR_SNAPSHOT".to_owned(), snapshot)])
         .start()
         .await;
     let mut client = Client::new("client");
     // The third life reads what the second one took off.
     for (asked, admitted) in [(6, 6), (2, 2), (5, 2)] {
-        let tally = client.round_robin(&cluster.nodes, asked).await;
+        let tally = client.send_round_robin(&cluster.nodes, asked).await;
         assert_eq!(tally.admitted(), admitted);
-        kept(&cluster.nodes).await;
+        await_fresh_snapshots(&cluster.nodes).await;
         cluster.nodes[0].kill();
         cluster.nodes[0].start();
         cluster.nodes[0].await_ready().await;
     }
-    assert_eq!(cluster.upstream.count("client"), 10);
+    assert_eq!(cluster.upstream.request_count("client"), 10);
 }
 
 #[tokio::test]
@@ -177,7 +190,7 @@ async fn a_node_does_not_start_where_its_snapshots_could_not_be_written() {
             "--snapshot",
             "/nowhere/at/all",
         ];
-        binary::run(&[&args[..], &more[..]].concat())
+        binary::run_weir(&[&args[..], &more[..]].concat())
     });
     let output = output.await.unwrap();
     let message = String::from_utf8_lossy(&output.stderr).into_owned();

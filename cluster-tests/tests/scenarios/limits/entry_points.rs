@@ -45,7 +45,7 @@ rules:
 ";
 
 /// The rule, the client's network, and the statuses of its requests in turn.
-const TABLE: [(&str, &str, [u16; 4]); 19] = [
+const EXPECTED_STATUS_CASES: [(&str, &str, [u16; 4]); 19] = [
     ("lists", "10.0", [200, 200, 429, 429]),
     ("lists", "10.1", [200; 4]),
     ("lists", "10.2", [403; 4]),
@@ -68,19 +68,22 @@ const TABLE: [(&str, &str, [u16; 4]); 19] = [
 ];
 
 #[derive(Clone, Copy, Debug)]
-enum Entry {
+enum EntryPoint {
     Gateway,
     ForwardAuth,
-    Check,
+    HttpCheckApi,
     /// `/v1/check` with the limit of the rule `burst` in the call.
-    LimitInCall,
+    HttpCheckWithInlineLimit,
 }
 
 /// The addresses of the gateway, forward auth and the rate limit service of a node.
-type Listeners = [SocketAddr; 3];
+type EntryPointAddresses = [SocketAddr; 3];
 
-async fn listeners(node: &Node) -> Listeners {
-    let config = node.json("/v1/config").await.expect("the admin API answers");
+async fn fetch_entry_point_addresses(node: &Node) -> EntryPointAddresses {
+    let config = node
+        .fetch_admin_json("/v1/config")
+        .await
+        .expect("the admin API answers");
     let addresses = [
         &config["listen"][0],
         &config["listen"][1]["address"],
@@ -94,8 +97,8 @@ async fn listeners(node: &Node) -> Listeners {
     })
 }
 
-async fn start(rules: &str) -> (Cluster, Vec<Listeners>) {
-    let names = TABLE.iter().map(|row| row.0).chain(["burst"]);
+async fn start_cluster(rules: &str) -> (Cluster, Vec<EntryPointAddresses>) {
+    let names = EXPECTED_STATUS_CASES.iter().map(|row| row.0).chain(["burst"]);
     let route = |name| {
         format!(
             "{{name: {name}, path: /{name}, upstream: default, auth: {}}}",
@@ -104,19 +107,27 @@ async fn start(rules: &str) -> (Cluster, Vec<Listeners>) {
     };
     let routes = names.map(route).collect::<std::collections::BTreeSet<_>>();
     let config = format!("{CONFIG}{rules}routes: [{}]", Vec::from_iter(routes).join(", "));
-    let builder = Cluster::with_limit(1).unlimited().listen_from_config().workers(1);
-    let cluster = builder.with_proxy(1).config(&config).start().await;
-    let nodes = join_all(cluster.nodes.iter().map(listeners)).await;
+    let builder = Cluster::with_limit(1)
+        .without_rate_limit()
+        .listen_from_config()
+        .worker_threads(1);
+    let cluster = builder.with_gossip_proxy(1).config_yaml(&config).start().await;
+    let nodes = join_all(cluster.nodes.iter().map(fetch_entry_point_addresses)).await;
     (cluster, nodes)
 }
 
-fn new_client(network: &str) -> String {
-    static CLIENTS: AtomicU16 = AtomicU16::new(1);
-    let [high, low] = CLIENTS.fetch_add(1, Relaxed).to_be_bytes();
+fn next_client_ip(network: &str) -> String {
+    static NEXT_CLIENT_NUMBER: AtomicU16 = AtomicU16::new(1);
+    let [high, low] = NEXT_CLIENT_NUMBER.fetch_add(1, Relaxed).to_be_bytes();
     format!("{network}.{high}.{low}")
 }
 
-async fn ask(entry: Entry, node: &Listeners, rule: &str, client: &str) -> u16 {
+async fn send_via_entry_point(
+    entry: EntryPoint,
+    node: &EntryPointAddresses,
+    rule: &str,
+    client: &str,
+) -> u16 {
     let request = format!("x-forwarded-for: {client}\r\nx-api-key: secret\r\n");
     let original = format!("x-forwarded-method: GET\r\nx-forwarded-host: a\r\nx-forwarded-uri: /{rule}\r\n");
     let token = "authorization: Bearer a-token-for-this-test\r\n".to_owned();
@@ -126,10 +137,12 @@ async fn ask(entry: Entry, node: &Listeners, rule: &str, client: &str) -> u16 {
     };
     let facts = format!("ip={client}&consumer=ann{key}");
     let (address, target, headers) = match entry {
-        Entry::Gateway => (node[0], rule.to_owned(), request),
-        Entry::ForwardAuth => (node[1], String::new(), request + &original),
-        Entry::Check => (node[2], format!("v1/check?rule={rule}&queue=true&{facts}"), token),
-        Entry::LimitInCall => (node[2], format!("v1/check?name=n&limit=10/year&{facts}"), token),
+        EntryPoint::Gateway => (node[0], rule.to_owned(), request),
+        EntryPoint::ForwardAuth => (node[1], String::new(), request + &original),
+        EntryPoint::HttpCheckApi => (node[2], format!("v1/check?rule={rule}&queue=true&{facts}"), token),
+        EntryPoint::HttpCheckWithInlineLimit => {
+            (node[2], format!("v1/check?name=n&limit=10/year&{facts}"), token)
+        }
     };
     let mut connection = RawConnection::open(address).await.expect("the node listens");
     connection
@@ -139,30 +152,40 @@ async fn ask(entry: Entry, node: &Listeners, rule: &str, client: &str) -> u16 {
 }
 
 /// Sends each row of the table, and a burst, through each entry point of `nodes`.
-async fn decides_alike(cluster: &Cluster, nodes: &[Listeners], fault: &str) {
-    for entry in [Entry::Gateway, Entry::ForwardAuth, Entry::Check] {
+async fn assert_entry_points_agree(cluster: &Cluster, nodes: &[EntryPointAddresses], fault: &str) {
+    for entry in [
+        EntryPoint::Gateway,
+        EntryPoint::ForwardAuth,
+        EntryPoint::HttpCheckApi,
+    ] {
         let row = async |&(rule, network, expected): &(&str, &str, [u16; 4])| {
-            let (client, mut statuses) = (new_client(network), Vec::new());
+            let (client, mut statuses) = (next_client_ip(network), Vec::new());
             for node in nodes.iter().cycle().take(expected.len()) {
-                statuses.push(ask(entry, node, rule, &client).await);
+                statuses.push(send_via_entry_point(entry, node, rule, &client).await);
             }
             let is_right = statuses == expected;
             is_right
                 .then_some(())
                 .ok_or(format!("{entry:?}, {rule}, {network}: {statuses:?}"))
         };
-        let table = async |_: &str| join_all(TABLE.iter().map(&row)).await.into_iter().collect();
+        let table = async |_: &str| {
+            join_all(EXPECTED_STATUS_CASES.iter().map(&row))
+                .await
+                .into_iter()
+                .collect()
+        };
         cluster.run_trials(fault, 1, table).await;
     }
     for entry in [
-        Entry::Gateway,
-        Entry::ForwardAuth,
-        Entry::Check,
-        Entry::LimitInCall,
+        EntryPoint::Gateway,
+        EntryPoint::ForwardAuth,
+        EntryPoint::HttpCheckApi,
+        EntryPoint::HttpCheckWithInlineLimit,
     ] {
         let burst = async |_: &str| {
-            let (client, nodes) = (new_client("10.0"), nodes.iter().cycle().take(45));
-            let statuses = join_all(nodes.map(|node| ask(entry, node, "burst", &client))).await;
+            let (client, nodes) = (next_client_ip("10.0"), nodes.iter().cycle().take(45));
+            let statuses =
+                join_all(nodes.map(|node| send_via_entry_point(entry, node, "burst", &client))).await;
             let count = |status| statuses.iter().filter(|it| **it == status).count();
             let is_right = (count(200), count(429)) == (10, 35);
             is_right.then_some(()).ok_or(format!("{entry:?}: {statuses:?}"))
@@ -171,15 +194,15 @@ async fn decides_alike(cluster: &Cluster, nodes: &[Listeners], fault: &str) {
     }
 }
 
-async fn codes(node: &Node) -> Result<Vec<Value>, String> {
-    let status = node.json("/v1/status").await?;
+async fn fetch_finding_codes(node: &Node) -> Result<Vec<Value>, String> {
+    let status = node.fetch_admin_json("/v1/status").await?;
     let findings = status["findings"].as_array().into_iter().flatten();
     Ok(findings.map(|finding| finding["code"].clone()).collect())
 }
 
-async fn finds(node: &Node, code: &str) {
+async fn await_status_finding(node: &Node, code: &str) {
     wait_until(code, DEADLINE, async || {
-        let codes = codes(node).await?;
+        let codes = fetch_finding_codes(node).await?;
         codes
             .contains(&code.into())
             .then_some(())
@@ -190,58 +213,62 @@ async fn finds(node: &Node, code: &str) {
 
 #[tokio::test]
 async fn all_entry_points_decide_alike_nearby_between_regions_after_a_crash_and_in_a_partition() {
-    let (mut cluster, nodes) = start("").await;
-    decides_alike(&cluster, &nodes, "no fault").await;
+    let (mut cluster, nodes) = start_cluster("").await;
+    assert_entry_points_agree(&cluster, &nodes, "no fault").await;
     cluster.proxy().set_impairment(Impairment {
         latency: Duration::from_millis(20),
         ..Impairment::default()
     });
-    decides_alike(&cluster, &nodes, "40 ms apart").await;
-    let codes = codes(&cluster.nodes[0]).await.unwrap();
+    assert_entry_points_agree(&cluster, &nodes, "40 ms apart").await;
+    let codes = fetch_finding_codes(&cluster.nodes[0]).await.unwrap();
     let is_unfounded = |code: &Value| {
         code.as_str()
             .is_some_and(|it| it.contains("check") || it.contains("service"))
     };
     assert!(!codes.iter().any(is_unfounded), "{codes:?}");
     cluster.nodes[2].kill();
-    finds(&cluster.nodes[0], "node-silent").await;
-    decides_alike(&cluster, &nodes[..2], "a crashed node").await;
-    cluster.proxy().partition(&[cluster.nodes[0].gossip()]);
-    finds(&cluster.nodes[0], "alone").await;
-    decides_alike(&cluster, &nodes[..1], "a partition").await;
+    await_status_finding(&cluster.nodes[0], "node-silent").await;
+    assert_entry_points_agree(&cluster, &nodes[..2], "a crashed node").await;
+    cluster.proxy().partition(&[cluster.nodes[0].gossip_address()]);
+    await_status_finding(&cluster.nodes[0], "alone").await;
+    assert_entry_points_agree(&cluster, &nodes[..1], "a partition").await;
 }
 
 #[tokio::test]
 async fn a_limit_that_an_entry_point_cannot_enforce_is_a_finding() {
-    let (cluster, nodes) = start("  - {name: slots, route: cost, concurrent: 1}\n").await;
+    let (cluster, nodes) = start_cluster("  - {name: slots, route: cost, concurrent: 1}\n").await;
     let node = &cluster.nodes[0];
-    finds(node, "forward-auth-incomplete").await;
-    assert_eq!(ask(Entry::ForwardAuth, &nodes[0], "cost", "10.0.0.1").await, 200);
-    finds(node, "concurrency-not-enforced").await;
+    await_status_finding(node, "forward-auth-incomplete").await;
+    assert_eq!(
+        send_via_entry_point(EntryPoint::ForwardAuth, &nodes[0], "cost", "10.0.0.1").await,
+        200
+    );
+    await_status_finding(node, "concurrency-not-enforced").await;
     let mut connection = RawConnection::open(nodes[0][2]).await.unwrap();
     let token = "authorization: Bearer a-token-for-this-test\r\n";
     assert_eq!(
         connection.get("v1/check?rule=fallback", "", token).await.unwrap(),
         200
     );
-    finds(node, "check-without-key").await;
-    finds(node, "check-incomplete").await;
+    await_status_finding(node, "check-without-key").await;
+    await_status_finding(node, "check-incomplete").await;
     assert_eq!(
-        node.metric("weir_ratelimit_checks_without_key_total", "").await,
+        node.fetch_metric("weir_ratelimit_checks_without_key_total", "")
+            .await,
         Ok(1.0)
     );
 }
 
 #[tokio::test]
 async fn a_limit_in_the_call_holds_for_checks_that_wait_into_the_next_window() {
-    let (cluster, nodes) = start("").await;
+    let (cluster, nodes) = start_cluster("").await;
     cluster.proxy().set_impairment(Impairment {
         latency: Duration::from_millis(60),
         ..Impairment::default()
     });
     let burst = async |_: &str| {
-        let target = format!("v1/check?name=n&limit=2/second&key={}", new_client("10.0"));
-        let check = async |node: &Listeners| {
+        let target = format!("v1/check?name=n&limit=2/second&key={}", next_client_ip("10.0"));
+        let check = async |node: &EntryPointAddresses| {
             let mut connection = RawConnection::open(node[2]).await.unwrap();
             connection
                 .get(&target, "", "authorization: Bearer a-token-for-this-test\r\n")
@@ -249,11 +276,11 @@ async fn a_limit_in_the_call_holds_for_checks_that_wait_into_the_next_window() {
                 .unwrap()
         };
         // The burst starts less than a round trip before the window ends.
-        tokio::time::sleep(Duration::from_millis((1940 - clock::now() % 1000) % 1000)).await;
-        let first = clock::now() / 1000;
+        tokio::time::sleep(Duration::from_millis((1940 - clock::now_unix_ms() % 1000) % 1000)).await;
+        let first = clock::now_unix_ms() / 1000;
         let statuses = join_all(nodes.iter().cycle().take(30).map(check)).await;
         let admitted = statuses.iter().filter(|it| **it == 200).count() as u64;
-        let is_right = (1..=2 * (clock::now() / 1000 - first + 1)).contains(&admitted);
+        let is_right = (1..=2 * (clock::now_unix_ms() / 1000 - first + 1)).contains(&admitted);
         is_right.then_some(()).ok_or(format!("{statuses:?}"))
     };
     cluster.run_trials("rollover", 3, burst).await;
@@ -262,17 +289,20 @@ async fn a_limit_in_the_call_holds_for_checks_that_wait_into_the_next_window() {
 #[tokio::test]
 async fn usage_is_reported_without_a_hold_and_from_each_entry_point() {
     let rule = "  - {name: billed, route: shadow, windows: 9/year, report: true, hits: {statuses: [2xx], hold: false}}\n";
-    let (cluster, nodes) = start(rule).await;
+    let (cluster, nodes) = start_cluster(rule).await;
     for (entry, node, rule) in [
-        (Entry::Gateway, 0, "shadow"),
-        (Entry::ForwardAuth, 1, "shadow"),
-        (Entry::Check, 2, "billed"),
+        (EntryPoint::Gateway, 0, "shadow"),
+        (EntryPoint::ForwardAuth, 1, "shadow"),
+        (EntryPoint::HttpCheckApi, 2, "billed"),
     ] {
-        assert_eq!(ask(entry, &nodes[node], rule, "10.0.0.1").await, 200);
+        assert_eq!(
+            send_via_entry_point(entry, &nodes[node], rule, "10.0.0.1").await,
+            200
+        );
     }
     wait_until("the report has all three", DEADLINE, async || {
-        let output = binary::run_with_admin(
-            cluster.nodes[0].admin(),
+        let output = binary::run_weir_with_admin(
+            cluster.nodes[0].admin_address(),
             &["usage", "--rule", "billed", "--format", "csv"],
         )
         .await;

@@ -1,10 +1,10 @@
 //! Paused processes and clock steps.
 
-use cluster_tests::host::clock::{SettableClock, now, wait_until_ms};
+use cluster_tests::host::clock::{SettableClock, now_unix_ms, wait_until_ms};
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
 /// Milliseconds: long enough to be noticed.
-const PAUSE: u64 = 1_000;
+const NODE_PAUSE_MS: u64 = 1_000;
 
 #[tokio::test]
 async fn a_node_that_stood_still_hears_what_its_peers_admitted_before_it_decides() {
@@ -14,18 +14,18 @@ async fn a_node_that_stood_still_hears_what_its_peers_admitted_before_it_decides
     };
     let mut waiting: Vec<Client> = (0..10).map(|_| Client::new("client")).collect();
     for client in &mut waiting {
-        client.connect(paused.listen()).await.unwrap();
+        client.connect(paused.proxy_address()).await.unwrap();
     }
     paused.pause();
-    let goes_on_at = now() + PAUSE;
+    let goes_on_at = now_unix_ms() + NODE_PAUSE_MS;
     let mut client = Client::new("client");
-    let tally = client.round_robin(others, 60).await;
+    let tally = client.send_round_robin(others, 60).await;
     assert!(tally.admitted() >= 20);
     // They lie in its sockets when it goes on, beside what the others counted.
     let answers = waiting
         .into_iter()
         .map(|mut client| {
-            let address = paused.listen();
+            let address = paused.proxy_address();
             tokio::spawn(async move { client.try_get(address).await.unwrap() })
         })
         .collect::<Vec<_>>();
@@ -42,11 +42,11 @@ async fn a_node_reports_a_stall_after_which_its_peers_seem_dead() {
     let stalled = &cluster.nodes[0];
     stalled.pause();
     // Longer than the silence that membership tolerates.
-    wait_until_ms(now() + 5 * PAUSE).await;
+    wait_until_ms(now_unix_ms() + 5 * NODE_PAUSE_MS).await;
     stalled.resume();
     wait_until("the stall is counted", DEADLINE, async || {
-        let stalls = stalled.metric("weir_lease_stalls_total", "").await?;
-        (stalls > 0.0).then_some(()).ok_or_else(|| stalled.log())
+        let stalls = stalled.fetch_metric("weir_lease_stalls_total", "").await?;
+        (stalls > 0.0).then_some(()).ok_or_else(|| stalled.read_log())
     })
     .await;
 }
@@ -57,13 +57,15 @@ async fn a_clock_that_is_set_wrong_and_right_again_forgets_no_count_and_is_told_
     let folder = tempfile::tempdir().unwrap();
     let clock = SettableClock::new(folder.path().join("clock"));
     let cluster = Cluster::with_limit(5)
-        .nodes(2)
-        .environment(0, clock.environment())
-        .environment(1, clock.environment())
+        .node_count(2)
+        .environment(0, clock.faketime_env_vars())
+        .environment(1, clock.faketime_env_vars())
         .start()
         .await;
     let mut client = Client::new("client");
-    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 7).await;
+    let tally = client
+        .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 7)
+        .await;
     assert_eq!(tally.admitted(), 5);
     clock.set_offset_ms(400 * 86_400_000);
     for node in &cluster.nodes {
@@ -74,9 +76,9 @@ async fn a_clock_that_is_set_wrong_and_right_again_forgets_no_count_and_is_told_
     for node in &cluster.nodes {
         node.await_log("system clock jumped backward").await;
     }
-    let tally = client.round_robin(&cluster.nodes, 6).await;
+    let tally = client.send_round_robin(&cluster.nodes, 6).await;
     assert_eq!(tally.admitted(), 0);
     for node in &cluster.nodes {
-        assert_eq!(node.log().matches("system clock jumped").count(), 2);
+        assert_eq!(node.read_log().matches("system clock jumped").count(), 2);
     }
 }

@@ -13,15 +13,15 @@ use weir_core::gossip::AuditReport;
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
 use weir_core::table::RowRef;
-use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_core::{GossipSendThresholds, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, gauge};
 
 use super::handlers::Api;
-use super::request::{BODY_BYTES_MAX, ROWS_DEFAULT, ROWS_MAX, read_ranking_query};
+use super::request::{BODY_BYTES_MAX, RESPONSE_ROWS_DEFAULT, RESPONSE_ROWS_MAX, parse_row_limit_and_sort};
 use super::response::AdminResponse;
 use super::router::{ENDPOINTS, RESET_PATH, parse_rule_path};
 use crate::limits::ranking::SortOrder;
-use crate::metrics::{Metrics, Scrape};
+use crate::metrics::{Metrics, ScrapeEncoder};
 use crate::views::{
     ForgetView, LimitsView, ModeView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleSource, RuleView, SelfView,
@@ -35,9 +35,9 @@ const FAKE_NOW: UnixMillis = UnixMillis(1_700_000_000_000);
 struct FakeNode {
     unready_reasons: Vec<String>,
     limiter: Limiter,
-    modes: Mutex<Vec<SyncMode>>,
+    requested_sync_modes: Mutex<Vec<SyncMode>>,
     /// The number of calls of `now`.
-    clock_reads: AtomicUsize,
+    clock_read_count: AtomicUsize,
     /// Blocks `now` while it is locked.
     clock_lock: Mutex<()>,
 }
@@ -62,14 +62,19 @@ impl FakeNode {
         };
         Self {
             unready_reasons: Vec::new(),
-            limiter: Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1024),
-            modes: Mutex::default(),
-            clock_reads: AtomicUsize::new(0),
+            limiter: Limiter::new(
+                vec![rule],
+                SyncMode::Gossip,
+                GossipSendThresholds::default(),
+                1024,
+            ),
+            requested_sync_modes: Mutex::default(),
+            clock_read_count: AtomicUsize::new(0),
             clock_lock: Mutex::default(),
         }
     }
 
-    fn request_from(&self, client: u128) {
+    fn charge_one_hit(&self, client: u128) {
         let charge = Charge {
             rule: 0,
             key: KeyHash(client),
@@ -82,7 +87,7 @@ impl FakeNode {
 #[async_trait]
 impl Node for FakeNode {
     fn now(&self) -> UnixMillis {
-        self.clock_reads.fetch_add(1, SeqCst);
+        self.clock_read_count.fetch_add(1, SeqCst);
         drop(self.clock_lock.lock().unwrap());
         FAKE_NOW
     }
@@ -139,7 +144,7 @@ impl Node for FakeNode {
         Metrics::default()
     }
 
-    fn add_metrics(&self, scrape: &mut Scrape<'_>) -> std::fmt::Result {
+    fn add_metrics(&self, scrape: &mut ScrapeEncoder<'_>) -> std::fmt::Result {
         scrape.add(FAKE_METRICS, self)
     }
 
@@ -158,7 +163,7 @@ impl Node for FakeNode {
     }
 
     async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, AdminError> {
-        let mut modes = self.modes.lock().unwrap();
+        let mut modes = self.requested_sync_modes.lock().unwrap();
         modes.push(mode);
         Ok(ModeView {
             mode,
@@ -230,7 +235,7 @@ impl Node for FakeNode {
 }
 
 /// Sends one request to a node with the given admin `token`, and returns the status, the response and its body.
-fn send(
+fn send_admin_request(
     node: &Arc<FakeNode>,
     token: Option<&str>,
     request: Request<&'static str>,
@@ -249,11 +254,11 @@ fn send(
     })
 }
 
-fn get(path: &str) -> Request<&'static str> {
+fn build_get_request(path: &str) -> Request<&'static str> {
     Request::get(path).body("").unwrap()
 }
 
-fn put_mode(body: &'static str) -> Request<&'static str> {
+fn build_put_mode_request(body: &'static str) -> Request<&'static str> {
     Request::put("/v1/mode").body(body).unwrap()
 }
 
@@ -261,7 +266,11 @@ fn put_mode(body: &'static str) -> Request<&'static str> {
 fn a_token_is_asked_for_below_v1_and_nowhere_else() {
     let node = Arc::new(FakeNode::new());
     for path in ["/livez", "/readyz", "/metrics"] {
-        assert_eq!(send(&node, Some("secret"), get(path)).0, StatusCode::OK, "{path}");
+        assert_eq!(
+            send_admin_request(&node, Some("secret"), build_get_request(path)).0,
+            StatusCode::OK,
+            "{path}"
+        );
     }
     for (authorization, expected) in [
         (None, StatusCode::UNAUTHORIZED),
@@ -272,13 +281,13 @@ fn a_token_is_asked_for_below_v1_and_nowhere_else() {
         (Some("Bearer secret"), StatusCode::OK),
         (Some("bearer secret"), StatusCode::OK),
     ] {
-        let mut request = get("/v1/peers");
+        let mut request = build_get_request("/v1/peers");
         if let Some(value) = authorization {
             request
                 .headers_mut()
                 .insert(AUTHORIZATION, HeaderValue::from_static(value));
         }
-        let (status, answer, _) = send(&node, Some("secret"), request);
+        let (status, answer, _) = send_admin_request(&node, Some("secret"), request);
         assert_eq!(status, expected, "{authorization:?}");
         let challenged = answer.headers().get(WWW_AUTHENTICATE).is_some();
         assert_eq!(
@@ -299,9 +308,9 @@ fn without_a_token_a_request_under_a_foreign_host_name_is_refused() {
         ("rebound.example:8001", StatusCode::MISDIRECTED_REQUEST),
         ("127.0.0.1.example", StatusCode::MISDIRECTED_REQUEST),
     ] {
-        let mut request = get("/v1/peers");
+        let mut request = build_get_request("/v1/peers");
         request.headers_mut().insert(HOST, HeaderValue::from_static(host));
-        assert_eq!(send(&node, None, request).0, expected, "{host}");
+        assert_eq!(send_admin_request(&node, None, request).0, expected, "{host}");
     }
 }
 
@@ -309,12 +318,12 @@ fn without_a_token_a_request_under_a_foreign_host_name_is_refused() {
 fn without_a_token_no_web_page_can_change_anything() {
     let node = Arc::new(FakeNode::new());
     for (token, expected) in [(None, StatusCode::FORBIDDEN), (Some("secret"), StatusCode::OK)] {
-        let mut request = put_mode(r#"{"mode":"local"}"#);
+        let mut request = build_put_mode_request(r#"{"mode":"local"}"#);
         let headers = request.headers_mut();
         headers.insert(HOST, HeaderValue::from_static("127.0.0.1:8001"));
         headers.insert(ORIGIN, HeaderValue::from_static("http://evil.example"));
         headers.insert(AUTHORIZATION, HeaderValue::from_static("Bearer secret"));
-        assert_eq!(send(&node, token, request).0, expected, "{token:?}");
+        assert_eq!(send_admin_request(&node, token, request).0, expected, "{token:?}");
     }
 }
 
@@ -354,19 +363,23 @@ fn the_page_of_the_node_itself_may_change_the_mode_and_a_rebound_one_may_not() {
             StatusCode::MISDIRECTED_REQUEST,
         ),
     ] {
-        let mut request = put_mode(r#"{"mode":"local"}"#);
+        let mut request = build_put_mode_request(r#"{"mode":"local"}"#);
         let headers = request.headers_mut();
         headers.insert(HOST, HeaderValue::from_static(host));
         headers.insert(ORIGIN, HeaderValue::from_static(origin));
         headers.insert("sec-fetch-site", HeaderValue::from_static(site));
-        assert_eq!(send(&node, None, request).0, expected, "{host} {origin} {site}");
+        assert_eq!(
+            send_admin_request(&node, None, request).0,
+            expected,
+            "{host} {origin} {site}"
+        );
     }
 }
 
 #[test]
 fn the_page_is_for_everybody_and_runs_nothing_but_its_own_script() {
     let node = Arc::new(FakeNode::new());
-    let (status, answer, text) = send(&node, Some("secret"), get("/"));
+    let (status, answer, text) = send_admin_request(&node, Some("secret"), build_get_request("/"));
     assert_eq!(status, StatusCode::OK);
     assert!(text.starts_with("<!doctype html>"));
     let policy = answer.headers()["content-security-policy"].to_str().unwrap();
@@ -385,16 +398,24 @@ fn without_a_token_a_web_page_cannot_read_the_api() {
         ("none", StatusCode::OK),
     ] {
         for path in ["/v1/limits", "/v1/config"] {
-            let mut request = get(path);
+            let mut request = build_get_request(path);
             let headers = request.headers_mut();
             headers.insert("sec-fetch-site", HeaderValue::from_static(site));
-            assert_eq!(send(&node, None, request).0, expected, "{site} {path}");
+            assert_eq!(
+                send_admin_request(&node, None, request).0,
+                expected,
+                "{site} {path}"
+            );
             // Somebody followed a link.
-            let mut request = get(path);
+            let mut request = build_get_request(path);
             let headers = request.headers_mut();
             headers.insert("sec-fetch-site", HeaderValue::from_static(site));
             headers.insert("sec-fetch-dest", HeaderValue::from_static("document"));
-            assert_eq!(send(&node, None, request).0, StatusCode::OK, "{site} {path}");
+            assert_eq!(
+                send_admin_request(&node, None, request).0,
+                StatusCode::OK,
+                "{site} {path}"
+            );
         }
     }
 }
@@ -403,7 +424,7 @@ fn without_a_token_a_web_page_cannot_read_the_api() {
 fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
     let mut node = FakeNode::new();
     node.unready_reasons = vec!["joining the cluster".into(), "draining".into()];
-    let (status, _, body) = send(&Arc::new(node), None, get("/readyz"));
+    let (status, _, body) = send_admin_request(&Arc::new(node), None, build_get_request("/readyz"));
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let expected = serde_json::json!({"ready": false, "missing": ["joining the cluster", "draining"]});
     assert_eq!(
@@ -411,14 +432,14 @@ fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
         expected
     );
     assert_eq!(
-        send(&Arc::new(FakeNode::new()), None, get("/readyz")).0,
+        send_admin_request(&Arc::new(FakeNode::new()), None, build_get_request("/readyz")).0,
         StatusCode::OK
     );
     // While it drains, it still serves.
     let mut node = FakeNode::new();
     node.unready_reasons = vec!["stopping".into()];
     let node = Arc::new(node);
-    let of = |path| send(&node, None, get(path)).0;
+    let of = |path| send_admin_request(&node, None, build_get_request(path)).0;
     assert_eq!(
         [of("/readyz"), of("/servingz")],
         [StatusCode::SERVICE_UNAVAILABLE, StatusCode::OK]
@@ -428,7 +449,7 @@ fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
 #[test]
 fn an_unknown_path_lists_the_known_ones_and_a_wrong_method_names_the_right_ones() {
     let node = Arc::new(FakeNode::new());
-    let (status, _, body) = send(&node, None, get("/v1/limit"));
+    let (status, _, body) = send_admin_request(&node, None, build_get_request("/v1/limit"));
     assert_eq!(status, StatusCode::NOT_FOUND);
     for (path, ..) in &ENDPOINTS {
         assert!(body.contains(path), "{path} is not in {body}");
@@ -437,7 +458,7 @@ fn an_unknown_path_lists_the_known_ones_and_a_wrong_method_names_the_right_ones(
         (Request::post("/v1/mode").body("").unwrap(), "GET, HEAD, PUT"),
         (Request::post("/v1/peers").body("").unwrap(), "GET, HEAD"),
     ] {
-        let (status, answer, _) = send(&node, None, request);
+        let (status, answer, _) = send_admin_request(&node, None, request);
         assert_eq!(
             (status, &answer.headers()[ALLOW]),
             (StatusCode::METHOD_NOT_ALLOWED, &HeaderValue::from_static(allowed))
@@ -458,7 +479,7 @@ fn a_mode_is_read_from_json_or_text_and_nothing_else_changes_it() {
         ("{\"mood\":\"local\"}", StatusCode::BAD_REQUEST),
         (long, StatusCode::PAYLOAD_TOO_LARGE),
     ] {
-        let (status, _, answer) = send(&node, None, put_mode(body));
+        let (status, _, answer) = send_admin_request(&node, None, build_put_mode_request(body));
         assert_eq!(status, expected, "{body}: {answer}");
         if expected == StatusCode::BAD_REQUEST {
             assert!(
@@ -467,16 +488,19 @@ fn a_mode_is_read_from_json_or_text_and_nothing_else_changes_it() {
             );
         }
     }
-    assert_eq!(*node.modes.lock().unwrap(), [SyncMode::Local, SyncMode::Gossip]);
+    assert_eq!(
+        *node.requested_sync_modes.lock().unwrap(),
+        [SyncMode::Local, SyncMode::Gossip]
+    );
 }
 
 #[test]
 fn limits_show_the_most_used_keys_first_with_their_counts_by_replica() {
     let node = Arc::new(FakeNode::new());
     for (client, requests) in [(1, 2), (2, 4), (3, 1)] {
-        (0..requests).for_each(|_| node.request_from(client));
+        (0..requests).for_each(|_| node.charge_one_hit(client));
     }
-    let (status, _, body) = send(&node, None, get("/v1/limits?limit=3"));
+    let (status, _, body) = send_admin_request(&node, None, build_get_request("/v1/limits?limit=3"));
     assert_eq!(status, StatusCode::OK, "{body}");
     let view: LimitsView = serde_json::from_str(&body).unwrap();
     assert_eq!(view.live_keys, 6);
@@ -502,19 +526,23 @@ fn limits_are_looked_up_one_request_at_a_time_while_probes_are_answered() {
         .build();
     runtime.unwrap().block_on(async {
         let send = async |path| {
-            api.handle(get(path).map(|_| Full::<Bytes>::default()))
+            api.handle(build_get_request(path).map(|_| Full::<Bytes>::default()))
                 .await
                 .status()
         };
         let held = node.clock_lock.lock().unwrap();
         let probes = async {
-            while node.clock_reads.load(SeqCst) == 0 {
+            while node.clock_read_count.load(SeqCst) == 0 {
                 tokio::task::yield_now().await;
             }
             for _ in 0..10 {
                 assert_eq!(send("/readyz").await, StatusCode::OK);
             }
-            assert_eq!(node.clock_reads.load(SeqCst), 1, "the second waits for the first");
+            assert_eq!(
+                node.clock_read_count.load(SeqCst),
+                1,
+                "the second waits for the first"
+            );
             drop(held);
         };
         let (one, other, ()) = tokio::join!(send("/v1/limits"), send("/v1/limits"), probes);
@@ -524,11 +552,14 @@ fn limits_are_looked_up_one_request_at_a_time_while_probes_are_answered() {
 
 #[test]
 fn the_number_of_limits_shown_is_bounded_on_both_sides() {
-    assert_eq!(read_ranking_query(""), Ok((ROWS_DEFAULT, SortOrder::Hits)));
-    assert_eq!(read_ranking_query("limit=1"), Ok((1, SortOrder::Hits)));
     assert_eq!(
-        read_ranking_query("sort=share&limit=1000"),
-        Ok((ROWS_MAX, SortOrder::UsedFraction))
+        parse_row_limit_and_sort(""),
+        Ok((RESPONSE_ROWS_DEFAULT, SortOrder::Hits))
+    );
+    assert_eq!(parse_row_limit_and_sort("limit=1"), Ok((1, SortOrder::Hits)));
+    assert_eq!(
+        parse_row_limit_and_sort("sort=share&limit=1000"),
+        Ok((RESPONSE_ROWS_MAX, SortOrder::UsedFraction))
     );
     for wrong in [
         "sort=name",
@@ -539,14 +570,14 @@ fn the_number_of_limits_shown_is_bounded_on_both_sides() {
         "limits=1",
         "limit=99999999999999999999",
     ] {
-        assert!(read_ranking_query(wrong).is_err(), "{wrong} was accepted");
+        assert!(parse_row_limit_and_sort(wrong).is_err(), "{wrong} was accepted");
     }
 }
 
 #[test]
 fn the_roster_is_shown_and_a_node_forgotten_only_by_a_request_that_names_it() {
     let node = Arc::new(FakeNode::new());
-    let (status, _, text) = send(&node, None, get("/v1/roster"));
+    let (status, _, text) = send_admin_request(&node, None, build_get_request("/v1/roster"));
     let roster: RosterView = serde_json::from_str(&text).unwrap();
     assert_eq!(
         (status, roster.inherited),
@@ -554,7 +585,7 @@ fn the_roster_is_shown_and_a_node_forgotten_only_by_a_request_that_names_it() {
     );
     let forget = |body| {
         let request = Request::post("/v1/roster/forget").body(body).unwrap();
-        let (status, _, text) = send(&node, None, request);
+        let (status, _, text) = send_admin_request(&node, None, request);
         (status.as_u16(), text)
     };
     assert_eq!(
@@ -575,30 +606,33 @@ fn the_roster_is_shown_and_a_node_forgotten_only_by_a_request_that_names_it() {
             "{body}: {refused} {text}"
         );
     }
-    let (status, ..) = send(&node, None, get("/v1/roster/forget"));
+    let (status, ..) = send_admin_request(&node, None, build_get_request("/v1/roster/forget"));
     assert_eq!(status, StatusCode::METHOD_NOT_ALLOWED);
     let request = Request::post("/v1/roster/forget")
         .body("{\"node\":\"b\"}")
         .unwrap();
-    assert_eq!(send(&node, Some("secret"), request).0, StatusCode::UNAUTHORIZED);
+    assert_eq!(
+        send_admin_request(&node, Some("secret"), request).0,
+        StatusCode::UNAUTHORIZED
+    );
 }
 
 #[test]
 fn a_client_that_was_reset_is_listed_once_under_its_own_key_with_what_it_used_since() {
     let node = Arc::new(FakeNode::new());
-    (0..4).for_each(|_| node.request_from(7));
+    (0..4).for_each(|_| node.charge_one_hit(7));
     for _ in 0..2 {
         let request = Request::post("/v1/limits/per-client/reset")
             .body("{\"client\":\"seven77\"}")
             .unwrap();
-        assert_eq!(send(&node, None, request).0, StatusCode::OK);
+        assert_eq!(send_admin_request(&node, None, request).0, StatusCode::OK);
     }
     let listed = || {
-        let (_, _, body) = send(&node, None, get("/v1/limits"));
+        let (_, _, body) = send_admin_request(&node, None, build_get_request("/v1/limits"));
         serde_json::from_str::<LimitsView>(&body).unwrap().limits
     };
     assert_eq!(listed(), []);
-    node.request_from(7);
+    node.charge_one_hit(7);
     let limits = listed();
     assert_eq!(limits.len(), 2);
     for limit in limits {
@@ -614,7 +648,7 @@ fn a_rule_is_found_by_its_encoded_name_and_changed_by_three_methods() {
     let node = Arc::new(FakeNode::new());
     let send = |method: Method, path: &str, body: &'static str| {
         let request = Request::builder().method(method).uri(path).body(body).unwrap();
-        let (status, _, text) = send(&node, None, request);
+        let (status, _, text) = send_admin_request(&node, None, request);
         (status.as_u16(), text)
     };
     let (status, text) = send(Method::GET, "/v1/limits/per%2Dclient", "");
@@ -647,7 +681,7 @@ fn a_rule_is_found_by_its_encoded_name_and_changed_by_three_methods() {
 
 #[test]
 fn component_metrics_come_last_in_a_scrape() {
-    let (_, _, text) = send(&Arc::new(FakeNode::new()), None, get("/metrics"));
+    let (_, _, text) = send_admin_request(&Arc::new(FakeNode::new()), None, build_get_request("/metrics"));
     let own = "# HELP weir_missing What keeps it from being ready\n# TYPE weir_missing gauge\nweir_missing 0\n# EOF\n";
     assert!(
         text.starts_with("# HELP weir_build_info ") && text.ends_with(own),
@@ -662,7 +696,12 @@ fn refunded_hits_are_not_shown_as_usage() {
         ..Rule::new("r", ["100/minute".parse().unwrap()])
     };
     let node = Arc::new(FakeNode {
-        limiter: Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1024),
+        limiter: Limiter::new(
+            vec![rule],
+            SyncMode::Gossip,
+            GossipSendThresholds::default(),
+            1024,
+        ),
         ..FakeNode::new()
     });
     for (key, change) in [
@@ -673,7 +712,8 @@ fn refunded_hits_are_not_shown_as_usage() {
         let _ = node.limiter.adjust(0, KeyHash(key), change, FAKE_NOW);
     }
     for path in ["/v1/limits", "/v1/limits?sort=share"] {
-        let view: LimitsView = serde_json::from_str(&send(&node, None, get(path)).2).unwrap();
+        let view: LimitsView =
+            serde_json::from_str(&send_admin_request(&node, None, build_get_request(path)).2).unwrap();
         let usage: Vec<_> = view
             .limits
             .iter()
@@ -691,20 +731,27 @@ fn refunded_hits_are_not_shown_as_usage() {
 fn the_routes_for_bans_require_the_token_and_reject_unknown_parameters() {
     let node = Arc::new(FakeNode::new());
     for request in [
-        get("/v1/bans"),
+        build_get_request("/v1/bans"),
         Request::post("/v1/limits/r/unban").body("{}").unwrap(),
     ] {
-        assert_eq!(send(&node, Some("secret"), request).0, StatusCode::UNAUTHORIZED);
+        assert_eq!(
+            send_admin_request(&node, Some("secret"), request).0,
+            StatusCode::UNAUTHORIZED
+        );
     }
     for path in ["/v1/bans?limit=0", "/v1/bans?limit=1001", "/v1/bans?sort=share"] {
-        assert_eq!(send(&node, None, get(path)).0, StatusCode::BAD_REQUEST, "{path}");
+        assert_eq!(
+            send_admin_request(&node, None, build_get_request(path)).0,
+            StatusCode::BAD_REQUEST,
+            "{path}"
+        );
     }
     assert_eq!(
-        send(&node, None, get("/v1/limits/r/unban")).0,
+        send_admin_request(&node, None, build_get_request("/v1/limits/r/unban")).0,
         StatusCode::METHOD_NOT_ALLOWED
     );
     assert_eq!(
-        send(&node, None, get("/v1/bans?limit=5")).2,
+        send_admin_request(&node, None, build_get_request("/v1/bans?limit=5")).2,
         "{\"total\":0,\"bans\":[]}\n"
     );
 }

@@ -8,10 +8,10 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use weir_core::clients::{ClientId, OverrideKind, RuleProperties, family_id};
 use weir_core::decide::{Amendment, Outcome};
-use weir_core::{Period, Windows};
+use weir_core::{Period, WindowLimits};
 
 use super::*;
-use crate::limits::counter_rows::TableScanner;
+use crate::limits::counter_rows::CounterTableScanner;
 use crate::limits::usage_rows as metered;
 
 const PLAN_LIMITS: [&str; 5] = [
@@ -22,12 +22,12 @@ const PLAN_LIMITS: [&str; 5] = [
     "3/second, 20/minute",
 ];
 
-fn limits(text: &str) -> Windows {
+fn parse_limits(text: &str) -> WindowLimits {
     text.split(", ").map(|it| it.parse().unwrap()).collect()
 }
 
 /// Replaces all plans. Only some of them have a window of the reported minute.
-fn replace_plans(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: UnixMillis) {
+fn replace_plans_randomly(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: UnixMillis) {
     let report_period = rng.random_bool(0.5).then_some(Period::Minute);
     let own = PLAN_LIMITS[rng.random_range(0..if report_period.is_some() { 5 } else { 2 })];
     let (mut rules, mut traits) = (Vec::new(), Vec::new());
@@ -35,7 +35,7 @@ fn replace_plans(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: Uni
         let is_tier = name != "plan";
         let mut rule = Rule::new(
             name,
-            limits(if is_tier {
+            parse_limits(if is_tier {
                 PLAN_LIMITS.choose(rng).unwrap()
             } else {
                 own
@@ -67,7 +67,8 @@ async fn usage_rows(
 ) -> Vec<(u128, Arc<str>, u64, u64)> {
     let window = move |period: Period| (period == Period::Minute).then(|| period.window_at(time));
     let rule = (node.limiter().rules(), "plan".to_owned());
-    let entries = metered::read(node, &TableScanner::new(), rule, now, window, |_, _| true).await;
+    let entries =
+        metered::read_usage(node, &CounterTableScanner::new(), rule, now, window, |_, _| true).await;
     entries
         .into_iter()
         .map(|it| (it.key.0, it.tier, it.used, it.limit))
@@ -82,16 +83,16 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
         let (limiter, rng) = (node.limiter(), &mut StdRng::seed_from_u64(seed));
         let (is_settled, is_shadow) = (seed & 1 != 0, seed & 2 != 0);
         let (mut now, mut served, mut frozen) = (FAKE_NOW, BTreeMap::new(), BTreeMap::new());
-        replace_plans(limiter, rng, is_settled, now);
+        replace_plans_randomly(limiter, rng, is_settled, now);
         for _ in 0..300 {
             now = now.plus(Duration::from_millis(rng.random_range(0..1_500)));
             limiter.counters().note_time(now);
             let rules = limiter.rules();
             let (place, rule) = *rules.iter().collect::<Vec<_>>().choose(rng).unwrap();
             let (key, minute) = (KeyHash(rng.random_range(1..4)), Period::Minute.window_at(now));
-            let plan = limits(PLAN_LIMITS.choose(rng).unwrap());
+            let plan = parse_limits(PLAN_LIMITS.choose(rng).unwrap());
             match rng.random_range(0..24) {
-                0 => replace_plans(limiter, rng, is_settled, now),
+                0 => replace_plans_randomly(limiter, rng, is_settled, now),
                 1 => {
                     let (windows, from) = (rng.random_bool(0.7).then_some(plan), now);
                     let change = Amendment {
@@ -104,10 +105,13 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
                 2 => {
                     let client = (ClientId::new(family_id(rule), key), String::new());
                     let until = now.plus(Duration::from_secs(rng.random_range(0..90)));
-                    let written =
-                        limiter
-                            .clients()
-                            .write(OverrideKind::Limits, client, plan.to_vec(), until, now);
+                    let written = limiter.clients().set_override(
+                        OverrideKind::Limits,
+                        client,
+                        plan.to_vec(),
+                        until,
+                        now,
+                    );
                     written.unwrap();
                 }
                 3 => drop(limiter.reset(place, key, now)),
@@ -124,7 +128,7 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
                         is_settled.then(|| limiter.reserve_counted(&[charge], &decision, now));
                     if step == 4 {
                         // The request is in flight meanwhile.
-                        replace_plans(limiter, rng, is_settled, now);
+                        replace_plans_randomly(limiter, rng, is_settled, now);
                     }
                     if is_admitted || is_shadow {
                         limiter

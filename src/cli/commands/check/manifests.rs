@@ -16,7 +16,7 @@ use crate::output::{print, print_err, print_json};
 const FILES_MAX: usize = 100_000;
 
 /// The maximum number of unchecked objects that the text output names.
-const UNCHECKED_NAMES_MAX: usize = 5;
+const UNCHECKED_NAMES_SHOWN_MAX: usize = 5;
 
 /// The possible results with their labels, in output order.
 const RESULT_LABELS: [(CheckResult, &str); 4] = [
@@ -30,16 +30,16 @@ const RESULT_LABELS: [(CheckResult, &str); 4] = [
 pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode> {
     let (manifests, errors) = read_manifests(&args.manifests);
     let report = check_manifests(manifests, config);
-    let is_ok = errors.is_empty() && !(args.strict && count(&report, CheckResult::Closed) > 0);
+    let is_ok = errors.is_empty() && !(args.strict && count_with_result(&report, CheckResult::Closed) > 0);
     if args.json {
         let mut json = serde_json::to_value(&report)?;
         json["ok"] = is_ok.into();
         json["errors"] = json!(errors);
-        let counts = RESULT_LABELS.map(|(result, word)| (word, count(&report, result)));
+        let counts = RESULT_LABELS.map(|(result, word)| (word, count_with_result(&report, result)));
         json["summary"] = counts.into_iter().collect();
         print_json(json)?;
     } else {
-        print(format_args!("{}", text(&report)?))?;
+        print(format_args!("{}", format_report(&report)?))?;
         for warning in &report.warnings {
             print_err(format_args!("warning: {}", blank_control_chars(warning)));
         }
@@ -98,11 +98,11 @@ fn find_files(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()>
     Ok(())
 }
 
-fn count(report: &ManifestReport, result: CheckResult) -> usize {
+fn count_with_result(report: &ManifestReport, result: CheckResult) -> usize {
     report.objects.iter().filter(|it| it.result == result).count()
 }
 
-fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
+fn format_report(report: &ManifestReport) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     for (result, word) in RESULT_LABELS {
         for object in report.objects.iter().filter(|object| object.result == result) {
@@ -130,7 +130,7 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
     }
     if !report.unchecked.is_empty() {
         let unchecked = &report.unchecked;
-        let (shown, others) = unchecked.split_at(unchecked.len().min(UNCHECKED_NAMES_MAX));
+        let (shown, others) = unchecked.split_at(unchecked.len().min(UNCHECKED_NAMES_SHOWN_MAX));
         let shown = blank_control_chars(&shown.join(", "));
         write!(text, "Not in the input, so not checked: {shown}")?;
         match others.len() {
@@ -138,7 +138,7 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
             more => writeln!(text, " and {more} more")?,
         }
     }
-    let counts = RESULT_LABELS.map(|(result, word)| format!("{} {word}", count(report, result)));
+    let counts = RESULT_LABELS.map(|(result, word)| format!("{} {word}", count_with_result(report, result)));
     writeln!(text, "{}", counts.join(", "))?;
     Ok(text)
 }

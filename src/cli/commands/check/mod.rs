@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 use weir_config::{Config, ConfigError, Origin};
-use weir_kong::Summary;
+use weir_kong::ConversionSummary;
 use weir_telemetry::clock::wall_clock;
 
 use crate::args::CheckArgs;
@@ -27,9 +27,9 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         Some(path) => path.display().to_string(),
         None => "flags and environment".to_owned(),
     };
-    let result = check(args);
-    let (errors, omitted) = (result.errors, result.omitted_errors);
-    let (warnings, summary) = (result.warnings, result.summary);
+    let result = check_config(args);
+    let (errors, omitted) = (result.errors, result.omitted_error_count);
+    let (warnings, summary) = (result.warnings, result.conversion_summary);
     let config = result.config.filter(|_| errors.is_empty());
     anyhow::ensure!(
         cfg!(feature = "kubernetes") || args.manifests.is_empty(),
@@ -63,7 +63,7 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
             print_err(summary);
         }
         if let Some(config) = config.as_ref().filter(|_| passes_strict) {
-            print(format_args!("{subject}: ok ({})\n", count_summary(config)))?;
+            print(format_args!("{subject}: ok ({})\n", format_config_counts(config)))?;
         }
     }
     Ok(match config {
@@ -78,13 +78,13 @@ struct CheckResult {
     config: Option<Config>,
     errors: Vec<ConfigError>,
     /// The number of further errors that are not in `errors`.
-    omitted_errors: usize,
+    omitted_error_count: usize,
     warnings: Vec<ConfigError>,
     /// The conversion summary of the Kong routes.
-    summary: Option<Summary>,
+    conversion_summary: Option<ConversionSummary>,
 }
 
-fn check(args: &CheckArgs) -> CheckResult {
+fn check_config(args: &CheckArgs) -> CheckResult {
     let warning = |name: String, problem: &str, remedy: &str| ConfigError {
         origin: Origin::Variable(name.into()),
         key: String::new(),
@@ -104,7 +104,7 @@ fn check(args: &CheckArgs) -> CheckResult {
     }
     let is_local = !args.skip_files && args.manifests.is_empty();
     let loaded = if is_local {
-        run.load()
+        run.load_config()
     } else {
         run.load_for_another_host()
     };
@@ -112,14 +112,14 @@ fn check(args: &CheckArgs) -> CheckResult {
         Err(errors) => CheckResult {
             config: None,
             errors: errors.as_slice().to_vec(),
-            omitted_errors: errors.omitted(),
+            omitted_error_count: errors.omitted(),
             warnings,
-            summary: None,
+            conversion_summary: None,
         },
         Ok(loaded) => {
-            warnings.extend(loaded.findings.iter().cloned());
+            warnings.extend(loaded.kong_conversion_warnings.iter().cloned());
             warnings.extend(loaded.config.warnings(&loaded.layer));
-            warnings.extend(loaded.config.expired_keys(&loaded.layer, wall_clock()));
+            warnings.extend(loaded.config.expired_key_warnings(&loaded.layer, wall_clock()));
             let mut errors = Vec::new();
             if is_local {
                 let host = HostCheck::run(&loaded);
@@ -129,15 +129,15 @@ fn check(args: &CheckArgs) -> CheckResult {
             CheckResult {
                 config: Some(loaded.config),
                 errors,
-                omitted_errors: 0,
+                omitted_error_count: 0,
                 warnings,
-                summary: loaded.summary,
+                conversion_summary: loaded.conversion_summary,
             }
         }
     }
 }
 
-fn count_summary(config: &Config) -> String {
+fn format_config_counts(config: &Config) -> String {
     let counted = |count: usize, noun: &str| match count {
         1 => format!("1 {noun}"),
         _ => format!("{count} {noun}s"),

@@ -7,24 +7,24 @@ use weir_admin::views::{BansView, ResetRequest, UnbanView};
 use weir_client::admin::{AdminClient, unsupported};
 use weir_core::text::sanitize;
 
-use super::format::{rule_path, show, show_change, truncated_table};
+use super::format::{print_change_outcome, print_text_or_json, rule_path, truncated_table};
 use super::peers;
 use crate::args::LimitsArgs;
-use crate::terminal::table;
+use crate::terminal::table_with_header;
 
 /// Prints up to `count` active bans.
 pub(super) async fn show_all(args: &LimitsArgs, node: &mut AdminClient, count: u16) -> anyhow::Result<()> {
-    let mut view = fetch(node, count).await?;
+    let mut view = fetch_bans(node, count).await?;
     if view.bans.iter().any(|ban| ban.name.is_none()) {
-        let query = move |mut peer: AdminClient| async move { fetch(&mut peer, count).await };
-        let peers = peers::query(&args.node, node, |_| true, query).await?;
-        add_names(&mut view, peers.responses);
+        let query = move |mut peer: AdminClient| async move { fetch_bans(&mut peer, count).await };
+        let peers = peers::query_live_peers(&args.node, node, |_| true, query).await?;
+        merge_client_names(&mut view, peers.responses);
     }
-    show(args, &view, || format_bans(&view))
+    print_text_or_json(args, &view, || format_bans(&view))
 }
 
 /// Lifts the ban of `client` under `rule`.
-pub(super) async fn lift(
+pub(super) async fn lift_ban(
     args: &LimitsArgs,
     node: &mut AdminClient,
     rule: &str,
@@ -39,16 +39,16 @@ pub(super) async fn lift(
     let failure =
         "nothing changed, because this client is not banned: check the name with `weir limits bans`";
     let outcome = view.was_banned.then_some(lifted).ok_or((rule, failure));
-    show_change(args, &view, outcome)
+    print_change_outcome(args, &view, outcome)
 }
 
-async fn fetch(node: &mut AdminClient, count: u16) -> anyhow::Result<BansView> {
+async fn fetch_bans(node: &mut AdminClient, count: u16) -> anyhow::Result<BansView> {
     let view = node.get_if_supported(&format!("/v1/bans?limit={count}")).await?;
     view.ok_or_else(|| unsupported("bans"))
 }
 
 /// Fills in missing client names from the responses of peers. Each node knows only the names of the clients that it has seen.
-fn add_names(view: &mut BansView, others: Vec<BansView>) {
+fn merge_client_names(view: &mut BansView, others: Vec<BansView>) {
     let bans = others.into_iter().flat_map(|other| other.bans);
     let names: HashMap<_, _> = bans.filter_map(|ban| Some((ban.key, ban.name?))).collect();
     for ban in view.bans.iter_mut().filter(|ban| ban.name.is_none()) {
@@ -60,7 +60,7 @@ fn format_bans(view: &BansView) -> String {
     if view.bans.is_empty() {
         return "no active bans\n".to_owned();
     }
-    let mut table = table(["CLIENT", "RULE", "UNTIL"]);
+    let mut table = table_with_header(["CLIENT", "RULE", "UNTIL"]);
     for ban in &view.bans {
         let client = ban.name.clone().unwrap_or_else(|| format!("key {}", ban.key));
         let rule = format!("{}{}", ban.rule, if ban.shadow { " (shadow)" } else { "" });
@@ -75,17 +75,20 @@ mod tests {
 
     use super::*;
 
-    fn bans(names: [Option<&str>; 2]) -> BansView {
+    fn test_bans_view(names: [Option<&str>; 2]) -> BansView {
         let ban = |key: &str, name: Option<&str>| json!({"rule": "r", "key": key, "name": name, "until": "T", "shadow": key == "b"});
         serde_json::from_value(json!({"total": 3, "bans": [ban("a", names[0]), ban("b", names[1])]})).unwrap()
     }
 
     #[test]
     fn names_come_from_any_node_and_a_partial_list_says_so() {
-        let mut view = bans([None, None]);
-        add_names(
+        let mut view = test_bans_view([None, None]);
+        merge_client_names(
             &mut view,
-            vec![bans([Some("192.0.2.7"), None]), bans([None, None])],
+            vec![
+                test_bans_view([Some("192.0.2.7"), None]),
+                test_bans_view([None, None]),
+            ],
         );
         assert_eq!(
             format_bans(&view),

@@ -5,11 +5,11 @@ use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, Overrides
 use weir_client::admin::{AdminClient, is_unknown_path, unsupported};
 use weir_core::text::sanitize;
 
-use super::format::{rule_path, show, truncated_table};
+use super::format::{print_text_or_json, rule_path, truncated_table};
 use super::units::RuleUnits;
 use crate::args::{ClientArgs, LimitsArgs};
 use crate::output::print_err;
-use crate::terminal::table;
+use crate::terminal::table_with_header;
 
 const FEATURE_NAME: &str = "changes for single clients";
 
@@ -23,9 +23,9 @@ pub(super) async fn change(
 ) -> anyhow::Result<()> {
     let endpoint = if method == Method::POST { "ban" } else { "client" };
     let path = format!("{}/{endpoint}", rule_path(rule));
-    let change = send(node, method, &path, Some(request)).await?;
+    let change = send_override_request(node, method, &path, Some(request)).await?;
     let (current, name) = (&change.current, display_name(&change.current));
-    show(args, &change, || match current.windows.is_empty() {
+    print_text_or_json(args, &change, || match current.windows.is_empty() {
         true => format!("{}: {name} is banned{}\n", current.rule, expiry_suffix(current)),
         false => format!(
             "{}: {name} has {}{}\n",
@@ -44,11 +44,11 @@ pub(super) async fn change(
             "note: the previous client limit ({limits}) will not be restored when this one expires"
         ));
     }
-    require_confirmation(&change)
+    require_peer_confirmation(&change)
 }
 
 /// Removes the limits of a client.
-pub(super) async fn unset(
+pub(super) async fn unset_client_override(
     args: &LimitsArgs,
     node: &mut AdminClient,
     rule: &str,
@@ -60,16 +60,16 @@ pub(super) async fn unset(
         .extend_pairs(pairs)
         .finish();
     let path = format!("{}/client?{query}", rule_path(rule));
-    let change = send(node, Method::DELETE, &path, None).await?;
+    let change = send_override_request(node, Method::DELETE, &path, None).await?;
     let (rule, name) = (&change.current.rule, display_name(&change.current));
-    show(args, &change, || {
+    print_text_or_json(args, &change, || {
         format!("{rule}: {name} has the limits of its plan again\n")
     })?;
-    require_confirmation(&change)
+    require_peer_confirmation(&change)
 }
 
 /// Prints up to `count` clients with runtime limits.
-pub(super) async fn list(
+pub(super) async fn print_client_overrides(
     args: &LimitsArgs,
     units: &RuleUnits,
     node: &mut AdminClient,
@@ -79,11 +79,11 @@ pub(super) async fn list(
         .get_if_supported(&format!("/v1/overrides?limit={count}"))
         .await?;
     let view = view.ok_or_else(|| unsupported(FEATURE_NAME))?;
-    show(args, &view, || {
+    print_text_or_json(args, &view, || {
         if view.overrides.is_empty() {
             return "no client limits are set\n".to_owned();
         }
-        let mut table = table(["CLIENT", "RULE", "LIMITS", "SINCE", "UNTIL"]);
+        let mut table = table_with_header(["CLIENT", "RULE", "LIMITS", "SINCE", "UNTIL"]);
         for it in &view.overrides {
             let cells = [
                 &*display_name(it),
@@ -98,7 +98,7 @@ pub(super) async fn list(
     })
 }
 
-async fn send(
+async fn send_override_request(
     node: &mut AdminClient,
     method: Method,
     path: &str,
@@ -109,7 +109,7 @@ async fn send(
     weir_client::http::require_ok(&response)?.json()
 }
 
-fn require_confirmation(change: &OverrideChange) -> anyhow::Result<()> {
+fn require_peer_confirmation(change: &OverrideChange) -> anyhow::Result<()> {
     anyhow::ensure!(
         change.unaware.is_empty(),
         "the change is stored, but these nodes have not confirmed it: {}. They apply it once they are reachable and upgraded; `weir status` shows if one cannot save it",

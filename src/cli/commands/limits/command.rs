@@ -7,7 +7,7 @@ use weir_admin::views::{
 use weir_client::admin::unsupported;
 
 use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
-use crate::commands::limits::format::{rule_path, show, show_change};
+use crate::commands::limits::format::{print_change_outcome, print_text_or_json, rule_path};
 use crate::commands::limits::lookup::format_client;
 use crate::commands::limits::rules::{change, format_preview, format_reset, format_rules};
 use crate::commands::limits::units::RuleUnits;
@@ -26,22 +26,22 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
     match args.command.clone().unwrap_or(LimitsCommand::List) {
         LimitsCommand::List => {
             let limits: LimitsView = node.call(Method::GET, "/v1/limits?limit=1", None::<()>).await?;
-            show(args, &limits.rules, || format_rules(&limits.rules, units))
+            print_text_or_json(args, &limits.rules, || format_rules(&limits.rules, units))
         }
         LimitsCommand::Top { count, watch } => {
             let fetch = async || Ok((top::fetch(&args.node, &mut node, count).await?, ()));
-            terminal::show(watch, args.json, fetch).await
+            terminal::print_or_watch(watch, args.json, fetch).await
         }
         LimitsCommand::Bans { count } => bans::show_all(args, &mut node, count).await,
         LimitsCommand::Unban { rule, client, key } => {
-            bans::lift(args, &mut node, &rule, ResetRequest { client, key }).await
+            bans::lift_ban(args, &mut node, &rule, ResetRequest { client, key }).await
         }
         LimitsCommand::Show { client } => {
             let name: String = form_urlencoded::byte_serialize(client.as_bytes()).collect();
             let found: Option<ClientReport> =
                 node.get_if_supported(&format!("/v1/clients?name={name}")).await?;
             let found = found.ok_or_else(|| unsupported("client lookup"))?;
-            show(args, &found, || format_client(&found, units))
+            print_text_or_json(args, &found, || format_client(&found, units))
         }
         LimitsCommand::Set {
             rule,
@@ -66,7 +66,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             if dry_run {
                 let path = format!("{}/preview", rule_path(&rule));
                 let preview: PreviewView = node.call(method, &path, Some(request)).await?;
-                return show(args, &preview, || format_preview(&preview, units));
+                return print_text_or_json(args, &preview, || format_preview(&preview, units));
             }
             // Ignore errors here: the change request reports an unknown rule in more detail.
             let previous: Option<RuleView> = match duration {
@@ -83,7 +83,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             Ok(())
         }
         LimitsCommand::Unset { rule, only } if only != ClientArgs::default() => {
-            client_overrides::unset(args, &mut node, &rule, only).await
+            client_overrides::unset_client_override(args, &mut node, &rule, only).await
         }
         LimitsCommand::Unset { rule, .. } => {
             // Ignore errors here: the change request reports an unknown rule in more detail.
@@ -96,7 +96,9 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             }
             change(&mut node, args, units, Method::DELETE, &rule, None).await
         }
-        LimitsCommand::Clients { count } => client_overrides::list(args, units, &mut node, count).await,
+        LimitsCommand::Clients { count } => {
+            client_overrides::print_client_overrides(args, units, &mut node, count).await
+        }
         LimitsCommand::Ban {
             rule,
             client,
@@ -118,7 +120,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             let reset: ResetView = node.call(Method::POST, &path, Some(target)).await?;
             let failure = "nothing changed, because no usage is recorded under this name: check it with `weir limits top`";
             let outcome = reset.is_counted.then(|| format_reset(&reset, units));
-            show_change(args, &reset, outcome.ok_or((&*rule, failure)))
+            print_change_outcome(args, &reset, outcome.ok_or((&*rule, failure)))
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::commands::limits::units::RuleUnits;
 use crate::output::{print, print_json};
 use crate::terminal::table_text;
 
-pub(super) fn show(
+pub(super) fn print_text_or_json(
     args: &LimitsArgs,
     response: &impl Serialize,
     text: impl FnOnce() -> String,
@@ -21,13 +21,13 @@ pub(super) fn show(
     }
 }
 
-/// Like [`show`], and fails with the rule and the reason in `outcome` if the command changed nothing.
-pub(super) fn show_change(
+/// Like [`print_text_or_json`], and fails with the rule and the reason in `outcome` if the command changed nothing.
+pub(super) fn print_change_outcome(
     args: &LimitsArgs,
     response: &impl Serialize,
     outcome: Result<String, (&str, &str)>,
 ) -> anyhow::Result<()> {
-    show(args, response, || outcome.clone().unwrap_or_default())?;
+    print_text_or_json(args, response, || outcome.clone().unwrap_or_default())?;
     outcome
         .map(drop)
         .map_err(|(rule, reason)| anyhow::anyhow!("{rule}: {reason}"))
@@ -68,7 +68,7 @@ pub(super) fn format_amount(
     }
 }
 
-pub(super) fn is_window(limit: &LimitView) -> bool {
+pub(super) fn is_window_limit(limit: &LimitView) -> bool {
     !matches!(
         limit.period.as_deref(),
         Some("rate" | "concurrent" | "queue" | "ban")

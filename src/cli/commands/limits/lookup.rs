@@ -9,10 +9,10 @@ use weir_core::text::sanitize;
 use crate::commands::limits::client_overrides;
 use crate::commands::limits::format::{format_usage, reset_time_cell};
 use crate::commands::limits::units::RuleUnits;
-use crate::terminal::{table, table_text};
+use crate::terminal::{table_text, table_with_header};
 
 /// Describes whether the client's next request would be admitted, and if not, why.
-fn next_outcome(view: &ClientReport) -> String {
+fn describe_next_request_outcome(view: &ClientReport) -> String {
     let name = sanitize(&view.client);
     if let Some(list) = &view.rejected_by {
         return format!(
@@ -66,7 +66,7 @@ fn key_label(view: &ClientReport, limit: &LimitView) -> Option<String> {
 pub(super) fn format_client(view: &ClientReport, units: &RuleUnits) -> String {
     let name = sanitize(&view.client);
     if view.windows.is_empty() && view.rejected_by.is_some() {
-        return format!("{}\n", next_outcome(view));
+        return format!("{}\n", describe_next_request_outcome(view));
     }
     if view.windows.is_empty() {
         return format!(
@@ -82,11 +82,11 @@ pub(super) fn format_client(view: &ClientReport, units: &RuleUnits) -> String {
             client_overrides::expiry_suffix(it)
         )
     });
-    let lines = [next_outcome(view)].into_iter().chain(overrides);
+    let lines = [describe_next_request_outcome(view)].into_iter().chain(overrides);
     let lines = lines.chain(view.notes.iter().cloned());
     let mut out: String = lines.map(|line| sanitize(&line).into_owned() + "\n").collect();
     out.push('\n');
-    let mut table = table(["RULE", "USED", "REMAINING", "RESETS IN", "MODE", "ADMITTED BY"]);
+    let mut table = table_with_header(["RULE", "USED", "REMAINING", "RESETS IN", "MODE", "ADMITTED BY"]);
     for window in &view.windows {
         let counted = &window.counted;
         let [rule, period] = [&counted.rule, &counted.period].map(|text| text.as_deref().unwrap_or_default());

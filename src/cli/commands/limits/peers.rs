@@ -11,19 +11,19 @@ use weir_client::admin::AdminClient;
 use crate::args::AdminNode;
 
 /// The maximum number of peers to query, and the timeout for each. Both are small, because the responses are optional.
-const PEERS_MAX: usize = 16;
+const QUERIED_PEERS_MAX: usize = 16;
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The result of [`query`].
+/// The result of [`query_live_peers`].
 pub(super) struct PeerResponses<T> {
     /// The responses of the peers that replied in time.
     pub(super) responses: Vec<T>,
     /// The number of live peers.
-    pub(super) live_peers: usize,
+    pub(super) live_peer_count: usize,
 }
 
 /// Sends a request to each live peer of `node` whose ID passes `is_needed`.
-pub(super) async fn query<T, F>(
+pub(super) async fn query_live_peers<T, F>(
     target: &AdminNode,
     node: &mut AdminClient,
     is_needed: impl Fn(&str) -> bool,
@@ -42,8 +42,8 @@ where
         for address in live
             .clone()
             .filter(|peer| is_needed(&peer.node_id))
-            .filter_map(reachable_admin)
-            .take(PEERS_MAX)
+            .filter_map(reachable_admin_address)
+            .take(QUERIED_PEERS_MAX)
         {
             let peer = AdminClient::new(&address, token.as_deref())?;
             responses.spawn(tokio::time::timeout(PEER_TIMEOUT, request(peer)));
@@ -57,12 +57,12 @@ where
             .flatten()
             .flatten()
             .collect(),
-        live_peers: live.count(),
+        live_peer_count: live.count(),
     })
 }
 
 /// Returns the admin address of `peer`. A wildcard IP is replaced by the peer's gossip IP.
-fn reachable_admin(peer: &NodeView) -> Option<String> {
+fn reachable_admin_address(peer: &NodeView) -> Option<String> {
     let mut admin: SocketAddr = peer.admin_address.as_ref()?.parse().ok()?;
     if admin.ip().is_unspecified() {
         let gossip: SocketAddr = peer.gossip_address.as_ref()?.parse().ok()?;
@@ -91,8 +91,8 @@ mod tests {
             version: None,
             mode: None,
         };
-        assert_eq!(reachable_admin(&peer).as_deref(), Some("10.0.0.7:8001"));
+        assert_eq!(reachable_admin_address(&peer).as_deref(), Some("10.0.0.7:8001"));
         peer.admin_address = Some("127.0.0.1:8011".to_owned());
-        assert_eq!(reachable_admin(&peer).as_deref(), Some("127.0.0.1:8011"));
+        assert_eq!(reachable_admin_address(&peer).as_deref(), Some("127.0.0.1:8011"));
     }
 }

@@ -9,9 +9,9 @@ use weir_core::text::sanitize;
 use weir_core::{LimitKind, SyncMode, WindowLimit};
 
 use crate::args::LimitsArgs;
-use crate::commands::limits::format::{format_amount, rule_path, show};
+use crate::commands::limits::format::{format_amount, print_text_or_json, rule_path};
 use crate::commands::limits::units::RuleUnits;
-use crate::terminal::{table, table_text};
+use crate::terminal::{table_text, table_with_header};
 
 /// The time that a change may take to reach every live node: fifty gossip rounds at the default interval.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ pub(super) async fn change(
     };
     if let Ok(outcome) = tokio::time::timeout(PROPAGATION_TIMEOUT, polling).await {
         outcome?;
-        return show(args, &view, || format_change(&view, units));
+        return print_text_or_json(args, &view, || format_change(&view, units));
     }
     anyhow::bail!(
         "{}: the change is stored and still propagating, but these nodes did not acknowledge it within \
@@ -86,7 +86,7 @@ pub(super) fn format_rules(rules: &[RuleView], units: &RuleUnits) -> String {
     if rules.is_empty() {
         return "no rate limit rules are configured\n".to_owned();
     }
-    let mut table = table(["RULE", "BY", "LIMITS", "MODE", "SOURCE"]);
+    let mut table = table_with_header(["RULE", "BY", "LIMITS", "MODE", "SOURCE"]);
     for rule in rules {
         let by = match &rule.scope {
             Some(scope) => format!("{}, {scope}", rule.by),
@@ -128,7 +128,7 @@ pub(super) fn format_preview(preview: &PreviewView, units: &RuleUnits) -> String
         sanitize(&preview.rule),
         units.format_limits(&preview.rule, &preview.windows)
     );
-    let mut table = table(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER"]);
+    let mut table = table_with_header(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER"]);
     let current = preview.windows.iter().filter_map(|text| text.parse().ok());
     let current: Vec<WindowLimit> = current.collect();
     let mut dropped = current.clone();
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    fn rule() -> RuleView {
+    fn sample_rule_view() -> RuleView {
         RuleView {
             name: "per-client".to_owned(),
             by: "ip".to_owned(),
@@ -181,7 +181,7 @@ mod tests {
         }
     }
 
-    fn words(text: &str) -> Vec<String> {
+    fn lines_with_single_spaces(text: &str) -> Vec<String> {
         let lines = text
             .lines()
             .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_listing_says_where_limits_come_from_and_who_does_not_know_them() {
-        let mut changed = rule();
+        let mut changed = sample_rule_view();
         changed.source = RuleSource::Live;
         changed.change = Some(ChangeView {
             version: 3,
@@ -200,7 +200,10 @@ mod tests {
         changed.from = Some("T".to_owned());
         changed.unaware = vec!["b".to_owned()];
         assert_eq!(
-            words(&format_rules(&[rule(), changed], &RuleUnits::default())),
+            lines_with_single_spaces(&format_rules(
+                &[sample_rule_view(), changed],
+                &RuleUnits::default()
+            )),
             [
                 "RULE BY LIMITS MODE SOURCE",
                 "per-client ip, route api 10/minute, 50/hour gossip configuration",
@@ -212,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_change_says_when_it_holds_and_a_reset_what_is_left() {
-        let mut view = rule();
+        let mut view = sample_rule_view();
         assert_eq!(
             format_change(&view, &RuleUnits::default()),
             "per-client: 10/minute, 50/hour as configured, active\n"

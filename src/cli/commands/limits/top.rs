@@ -12,11 +12,11 @@ use weir_client::admin::AdminClient;
 use weir_client::http::require_ok;
 use weir_core::text::sanitize;
 
-use super::format::{format_usage, is_window, reset_time_cell};
+use super::format::{format_usage, is_window_limit, reset_time_cell};
 use super::peers;
 use super::units::RuleUnits;
 use crate::args::AdminNode;
-use crate::terminal::{Rendered, table, table_text};
+use crate::terminal::{RenderedOutput, table_text, table_with_header};
 
 /// The ranking from one node, merged with the data of its peers.
 struct Ranking {
@@ -31,19 +31,19 @@ pub(super) async fn fetch(
     target: &AdminNode,
     node: &mut AdminClient,
     count: u16,
-) -> anyhow::Result<Rendered> {
+) -> anyhow::Result<RenderedOutput> {
     let mut ranking = Ranking::new(fetch_ranking(node, count).await?);
     let query = move |mut peer: AdminClient| async move { fetch_ranking(&mut peer, count).await };
     let has_names = ranking.rows.iter().all(|row| row.ranked.counted.name.is_some());
     let is_needed = |peer: &str| !has_names || !ranking.reporting_nodes.contains(peer);
-    let peers = peers::query(target, node, is_needed, query).await?;
+    let peers = peers::query_live_peers(target, node, is_needed, query).await?;
     // Peers that do not respond are omitted, and the output notes that.
     for remote in peers.responses {
         ranking.merge(remote);
     }
     ranking.rows.truncate(count.into());
-    Ok(Rendered {
-        text: ranking.render(1 + peers.live_peers),
+    Ok(RenderedOutput {
+        text: ranking.render(1 + peers.live_peer_count),
         json: serde_json::to_string_pretty(&ranking.rows)?,
     })
 }
@@ -60,7 +60,7 @@ async fn fetch_ranking(node: &mut AdminClient, count: u16) -> anyhow::Result<Clu
 }
 
 /// Raises the row's denials to at least the local count, because older versions report only that.
-fn with_local_denials(row: Row) -> Row {
+fn raise_denials_to_local(row: Row) -> Row {
     let denied = row.denied.max(row.ranked.denied_here);
     Row { denied, ..row }
 }
@@ -68,7 +68,7 @@ fn with_local_denials(row: Row) -> Row {
 impl Ranking {
     fn new(view: ClusterRanking) -> Self {
         Self {
-            rows: view.limits.into_iter().map(with_local_denials).collect(),
+            rows: view.limits.into_iter().map(raise_denials_to_local).collect(),
             reporting_nodes: view.node_id.into_iter().chain(view.answered).collect(),
             units: RuleUnits(view.money_rules),
         }
@@ -78,7 +78,7 @@ impl Ranking {
         // If the admin APIs listen on loopback, every peer's address leads to the node on this machine.
         let is_new = remote.node_id.is_none_or(|id| self.reporting_nodes.insert(id));
         let counter = |limit: &LimitView| {
-            let start = is_window(limit).then(|| limit.window_start.clone());
+            let start = is_window_limit(limit).then(|| limit.window_start.clone());
             (limit.key.clone(), limit.rule.clone(), limit.period.clone(), start)
         };
         let remote = remote.limits.into_iter();
@@ -90,7 +90,7 @@ impl Ranking {
                 let peer = peer_ranking.counted;
                 let name = ranked.counted.name.take().or_else(|| peer.name.clone());
                 // A queue is local, and a node without requests can lag behind on slots and tokens.
-                if is_new && !is_window(&peer) && peer.total > ranked.counted.total {
+                if is_new && !is_window_limit(&peer) && peer.total > ranked.counted.total {
                     ranked.counted = peer;
                 }
                 ranked.counted.name = name;
@@ -98,12 +98,12 @@ impl Ranking {
         }
         // A node has the windows of all keys, but other limits only for the keys that it has seen.
         let others = remote.into_values();
-        let others = others.filter(|row| is_new && !is_window(&row.counted));
+        let others = others.filter(|row| is_new && !is_window_limit(&row.counted));
         self.rows
-            .extend(others.map(|ranked| with_local_denials(Row { ranked, denied: 0 })));
+            .extend(others.map(|ranked| raise_denials_to_local(Row { ranked, denied: 0 })));
         let is_full = |row: &Row| row.ranked.counted.remaining == Some(0);
         self.rows.sort_by_key(|row| {
-            let percent = percent(&row.ranked.counted).map(|percent| percent.min(100));
+            let percent = used_percent(&row.ranked.counted).map(|percent| percent.min(100));
             Reverse((is_full(row).then_some(row.denied), percent))
         });
     }
@@ -113,7 +113,7 @@ impl Ranking {
         if self.rows.is_empty() {
             return "no active counters\n".to_owned();
         }
-        let mut table = table(["CLIENT", "RULE", "USED", "", "DENIALS", "RESETS AT"]);
+        let mut table = table_with_header(["CLIENT", "RULE", "USED", "", "DENIALS", "RESETS AT"]);
         for Row { ranked, denied } in &self.rows {
             let limit = &ranked.counted;
             let rule = limit.rule.clone().unwrap_or_else(|| "?".to_owned());
@@ -147,11 +147,11 @@ fn usage_cell(ranked: &RankedView) -> String {
     match limit.remaining {
         Some(0) if ranked.shadow => "would be denied".to_owned(),
         Some(0) => "DENIED".to_owned(),
-        _ => percent(limit).map_or(String::new(), |percent| format!("{percent} %")),
+        _ => used_percent(limit).map_or(String::new(), |percent| format!("{percent} %")),
     }
 }
 
-fn percent(limit: &LimitView) -> Option<u128> {
+fn used_percent(limit: &LimitView) -> Option<u128> {
     (u128::from(limit.total) * 100).checked_div(limit.limit?.into())
 }
 

@@ -2,7 +2,7 @@
 
 use weir_admin::views::UnitsView;
 use weir_client::admin::AdminClient;
-use weir_core::Money;
+use weir_core::MicroDollars;
 
 /// The rules and tiers that count money.
 #[derive(Default)]
@@ -22,7 +22,7 @@ impl RuleUnits {
     /// Formats a number under the limit of `rule` with this `period`. Slots, queues and bans count requests.
     pub(crate) fn format_number(&self, rule: &str, period: &str, number: u64) -> String {
         match self.counts_money(rule) && !matches!(period, "concurrent" | "queue" | "ban") {
-            true => Money(number).to_string(),
+            true => MicroDollars(number).to_string(),
             false => number.to_string(),
         }
     }
@@ -30,7 +30,7 @@ impl RuleUnits {
     /// Formats `limits` in the unit of `rule`, and joins them.
     pub(super) fn format_limits(&self, rule: &str, limits: &[String]) -> String {
         let in_unit = |text: &String| match text.parse() {
-            Ok(limit) if self.counts_money(rule) => Money::limit_text(limit),
+            Ok(limit) if self.counts_money(rule) => MicroDollars::format_limit_in_dollars(limit),
             _ => text.clone(),
         };
         limits.iter().map(in_unit).collect::<Vec<_>>().join(", ")

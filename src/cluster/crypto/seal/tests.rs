@@ -20,11 +20,11 @@ fn keyring(seeds: &[u64]) -> Keyring {
     Keyring::parse(&lines).unwrap()
 }
 
-fn encrypting_envelope(seeds: &[u64], cluster: &str) -> Envelope {
-    Envelope::sealed(&keyring(seeds), cluster)
+fn encrypting_envelope(seeds: &[u64], cluster: &str) -> DatagramCipher {
+    DatagramCipher::sealed(&keyring(seeds), cluster)
 }
 
-fn seal(envelope: &Envelope, plaintext: &[u8]) -> Vec<u8> {
+fn seal(envelope: &DatagramCipher, plaintext: &[u8]) -> Vec<u8> {
     let mut datagram = Vec::new();
     envelope.seal(&mut rng(), &[plaintext], &mut datagram);
     datagram
@@ -34,7 +34,7 @@ fn seal(envelope: &Envelope, plaintext: &[u8]) -> Vec<u8> {
 fn it_is_xchacha20_poly1305_as_another_implementation_computes_it() {
     let envelope = encrypting_envelope(&[1], "weir");
     let datagram = seal(&envelope, b"a row");
-    let key = hash(
+    let key = labeled_sha256(
         b"weir gossip aead v1",
         keyring(&[1]).keys().first().unwrap().as_bytes(),
         "weir",
@@ -61,16 +61,16 @@ fn strangers_are_refused_by_reason() {
     assert_eq!(ours.open(&mut datagram), Err(DecryptError::UnknownKey));
     let mut datagram = seal(&encrypting_envelope(&[1], "other"), b"x");
     assert_eq!(ours.open(&mut datagram), Err(DecryptError::BadTag));
-    let mut datagram = seal(&Envelope::open_to_all("weir"), b"x");
+    let mut datagram = seal(&DatagramCipher::open_to_all("weir"), b"x");
     assert_eq!(ours.open(&mut datagram), Err(DecryptError::ProtectionMismatch));
     let mut datagram = seal(&ours, b"x");
     assert_eq!(
-        Envelope::open_to_all("weir").open(&mut datagram),
+        DatagramCipher::open_to_all("weir").open(&mut datagram),
         Err(DecryptError::ProtectionMismatch)
     );
-    let mut datagram = seal(&Envelope::open_to_all("other"), b"x");
+    let mut datagram = seal(&DatagramCipher::open_to_all("other"), b"x");
     assert_eq!(
-        Envelope::open_to_all("weir").open(&mut datagram),
+        DatagramCipher::open_to_all("weir").open(&mut datagram),
         Err(DecryptError::WrongCluster)
     );
     assert_eq!(ours.open(&mut [9; 64]), Err(DecryptError::UnknownVersion(9)));
@@ -123,17 +123,17 @@ proptest! {
         parts in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..700), 0..3),
         keyed: bool,
     ) {
-        let envelope = if keyed { encrypting_envelope(&[1, 2], "weir") } else { Envelope::open_to_all("weir") };
+        let envelope = if keyed { encrypting_envelope(&[1, 2], "weir") } else { DatagramCipher::open_to_all("weir") };
         let slices: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
         let mut datagram = Vec::new();
         envelope.seal(&mut rng(), &slices, &mut datagram);
-        prop_assert!(datagram.len() <= parts.concat().len() + Envelope::OVERHEAD_BYTES);
+        prop_assert!(datagram.len() <= parts.concat().len() + DatagramCipher::OVERHEAD_BYTES);
         prop_assert_eq!(envelope.open(&mut datagram).unwrap(), parts.concat());
     }
 
     #[test]
     fn random_bytes_never_open_and_never_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         prop_assert!(encrypting_envelope(&[1], "weir").open(&mut bytes).is_err());
-        let _ = Envelope::open_to_all("weir").open(&mut bytes);
+        let _ = DatagramCipher::open_to_all("weir").open(&mut bytes);
     }
 }

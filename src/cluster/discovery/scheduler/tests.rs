@@ -16,7 +16,7 @@ fn service_names() -> Vec<String> {
 }
 
 fn drain_contacts(search: &mut Scheduler) -> Vec<SocketAddr> {
-    std::iter::from_fn(|| search.poll_contact()).collect()
+    std::iter::from_fn(|| search.poll_address_to_contact()).collect()
 }
 
 /// Answers the one due query with `answer`, and returns the addresses to contact afterward.
@@ -33,7 +33,7 @@ fn answer_query(
     .find_map(|(now, question)| Some((now, question?)))
     .unwrap();
     assert_eq!(search.poll_query(), None);
-    search.handle_answer(question.index, answer.map(ResolvedPeers::from), now, rng);
+    search.handle_dns_answer(question.source_index, answer.map(ResolvedPeers::from), now, rng);
     drain_contacts(search)
 }
 
@@ -69,9 +69,9 @@ fn an_incomplete_answer_never_shows_that_a_node_is_alone() {
                 addresses: vec![node_address(1)],
                 partial_error: failed.clone(),
             };
-            search.handle_answer(0, Ok(peers), SECOND, &mut rng);
+            search.handle_dns_answer(0, Ok(peers), SECOND, &mut rng);
         }
-        assert_eq!(search.status().lists_only_self, failed.is_none());
+        assert_eq!(search.status().dns_lists_only_self, failed.is_none());
         assert_eq!(search.status().names[0].error, failed);
     }
 }
@@ -100,7 +100,7 @@ fn dynamic_seeds_replace_each_other_and_leave_configured_ones() {
         search.handle_timeout(SECOND, &mut rng);
         assert_eq!(drain_contacts(&mut search), expected);
         assert_eq!(search.status().addresses, 1 + expected.len());
-        assert_eq!(search.status().lists_only_self, expected.is_empty());
+        assert_eq!(search.status().dns_lists_only_self, expected.is_empty());
     }
 }
 
@@ -111,11 +111,11 @@ fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
     let nothing = [
         Ok(Vec::new()),
         Err(ResolveError::NoRecords),
-        Err(ResolveError::Failed("late".into())),
+        Err(ResolveError::QueryFailed("late".into())),
     ];
     for answer in nothing.clone() {
         assert_eq!(answer_query(&mut search, answer, &mut rng), []);
-        assert!(!search.status().lists_only_self);
+        assert!(!search.status().dns_lists_only_self);
     }
     assert_eq!(
         answer_query(&mut search, Ok(vec![node_address(2)]), &mut rng),
@@ -137,22 +137,26 @@ fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
 #[test]
 fn a_node_is_alone_once_two_answers_show_nobody_else() {
     let mut rng = StdRng::seed_from_u64(1);
-    assert!(Scheduler::new(&[], &[], node_address(1)).status().lists_only_self);
+    assert!(
+        Scheduler::new(&[], &[], node_address(1))
+            .status()
+            .dns_lists_only_self
+    );
     let own = [node_address(1).to_string()];
     assert!(
         Scheduler::new(&own, &[], node_address(1))
             .status()
-            .lists_only_self
+            .dns_lists_only_self
     );
     let other = [node_address(2).to_string()];
     assert!(
         !Scheduler::new(&other, &[], node_address(1))
             .status()
-            .lists_only_self
+            .dns_lists_only_self
     );
 
     let mut search = Scheduler::new(&own, &service_names(), node_address(1));
-    assert_eq!(search.status().listed_nodes, None);
+    assert_eq!(search.status().dns_node_count, None);
     for (shown, is_alone, nodes) in [
         (vec![node_address(1)], false, 1),
         (vec![node_address(1)], true, 1),
@@ -163,7 +167,7 @@ fn a_node_is_alone_once_two_answers_show_nobody_else() {
         answer_query(&mut search, Ok(shown), &mut rng);
         let status = search.status();
         assert_eq!(
-            (status.lists_only_self, status.listed_nodes),
+            (status.dns_lists_only_self, status.dns_node_count),
             (is_alone, Some(nodes))
         );
     }
@@ -188,7 +192,7 @@ fn nodes_with_an_address_of_each_family_are_counted_once() {
         ]),
         &mut rng,
     );
-    assert_eq!(search.status().listed_nodes, Some(3));
+    assert_eq!(search.status().dns_node_count, Some(3));
 }
 
 #[test]
@@ -259,11 +263,11 @@ struct Simulation {
     /// The answers in flight: arrival time, node, source index and result.
     pending_answers: Vec<(Duration, usize, usize, DnsAnswer)>,
     /// The cluster of each node. Members of a cluster all know each other, as with gossip.
-    clusters: BTreeMap<usize, usize>,
+    cluster_by_node: BTreeMap<usize, usize>,
     /// Whether there is a cache in front of the name server.
-    has_cache: bool,
+    has_dns_cache: bool,
     /// The cached answers with their expiry, by DNS flags and by whether the query is for SRV records.
-    cache: HashMap<(CacheBypassFlags, bool), (Duration, DnsAnswer)>,
+    dns_cache: HashMap<(CacheBypassFlags, bool), (Duration, DnsAnswer)>,
     contact_count: u64,
     lookup_count: u64,
 }
@@ -285,24 +289,24 @@ impl Simulation {
         });
         let nodes: Vec<_> = nodes.collect();
         Self {
-            clusters: (0..nodes.len()).map(|node| (node, node)).collect(),
+            cluster_by_node: (0..nodes.len()).map(|node| (node, node)).collect(),
             seed,
             rng,
             now: Duration::ZERO,
             nodes,
             dns_records: Vec::new(),
             pending_answers: Vec::new(),
-            has_cache: false,
-            cache: HashMap::new(),
+            has_dns_cache: false,
+            dns_cache: HashMap::new(),
             contact_count: 0,
             lookup_count: 0,
         }
     }
 
     /// Returns the name server's answer. With faults, it may be stale, empty or an error.
-    fn answer(&mut self, has_faults: bool) -> Result<Vec<SocketAddr>, ResolveError> {
+    fn next_dns_answer(&mut self, has_faults: bool) -> Result<Vec<SocketAddr>, ResolveError> {
         match self.rng.random_range(0..10) {
-            0 if has_faults => Err(ResolveError::Failed("no answer".to_owned())),
+            0 if has_faults => Err(ResolveError::QueryFailed("no answer".to_owned())),
             1 if has_faults => Err(ResolveError::NoRecords),
             2 if has_faults => Ok(Vec::new()),
             3..5 if has_faults => {
@@ -318,13 +322,16 @@ impl Simulation {
     fn cached_answer(&mut self, question: &DnsQuery) -> DnsAnswer {
         let mut ask = |is_srv| {
             let variant = (question.cache_bypass, is_srv);
-            let kept = self.cache.get(&variant).filter(|(until, _)| *until > self.now);
+            let kept = self
+                .dns_cache
+                .get(&variant)
+                .filter(|(until, _)| *until > self.now);
             if let Some((_, answer)) = kept {
                 return answer.clone();
             }
-            let answer = self.answer(false);
+            let answer = self.next_dns_answer(false);
             let until = self.now + 30 * SECOND;
-            self.cache.insert(variant, (until, answer.clone()));
+            self.dns_cache.insert(variant, (until, answer.clone()));
             answer
         };
         let addresses = ask(false);
@@ -342,7 +349,7 @@ impl Simulation {
             .extract_if(.., |(node_address, ..)| *node_address <= now)
             .collect::<Vec<_>>();
         for (_, node, index, answer) in arrived {
-            self.nodes[node].scheduler.handle_answer(
+            self.nodes[node].scheduler.handle_dns_answer(
                 index,
                 answer.map(ResolvedPeers::from),
                 now,
@@ -358,21 +365,21 @@ impl Simulation {
                 self.lookup_count += 1;
                 let late = if has_faults { 2_000 } else { 100 };
                 let node_address = now + Duration::from_millis(self.rng.random_range(0..late));
-                let answer = if self.has_cache {
+                let answer = if self.has_dns_cache {
                     self.cached_answer(&question)
                 } else {
-                    self.answer(has_faults)
+                    self.next_dns_answer(has_faults)
                 };
                 self.pending_answers
-                    .push((node_address, node, question.index, answer));
+                    .push((node_address, node, question.source_index, answer));
             }
-            while let Some(address) = self.nodes[node].scheduler.poll_contact() {
-                self.contact(node, address, has_faults);
+            while let Some(address) = self.nodes[node].scheduler.poll_address_to_contact() {
+                self.contact_peer(node, address, has_faults);
             }
         }
     }
 
-    fn contact(&mut self, caller: usize, address: SocketAddr, has_faults: bool) {
+    fn contact_peer(&mut self, caller: usize, address: SocketAddr, has_faults: bool) {
         self.contact_count += 1;
         assert_ne!(address, self.nodes[caller].address, "nobody calls itself");
         let callee = self.nodes.iter().position(|node| node.address == address);
@@ -381,9 +388,9 @@ impl Simulation {
         else {
             return;
         };
-        let (from, to) = (self.clusters[&callee], self.clusters[&caller]);
+        let (from, to) = (self.cluster_by_node[&callee], self.cluster_by_node[&caller]);
         assert_ne!(from, to, "live peers are not called");
-        self.clusters
+        self.cluster_by_node
             .values_mut()
             .filter(|island| **island == from)
             .for_each(|island| *island = to);
@@ -393,16 +400,16 @@ impl Simulation {
     fn update_members(&mut self) {
         for node in 0..self.nodes.len() {
             let peers = self
-                .clusters
+                .cluster_by_node
                 .iter()
-                .filter(|(other, island)| **other != node && **island == self.clusters[&node]);
+                .filter(|(other, island)| **other != node && **island == self.cluster_by_node[&node]);
             let live: Vec<_> = peers.map(|(other, _)| self.nodes[*other].address).collect();
             self.nodes[node].scheduler.handle_live_peers(live, self.now);
         }
     }
 
-    fn clusters(&self) -> usize {
-        self.clusters.values().collect::<BTreeSet<_>>().len()
+    fn cluster_by_node(&self) -> usize {
+        self.cluster_by_node.values().collect::<BTreeSet<_>>().len()
     }
 
     fn advance(&mut self, time: Duration) {
@@ -413,16 +420,21 @@ impl Simulation {
     }
 
     /// Makes the name server list all nodes from now on.
-    fn publish_all_nodes(&mut self) {
+    fn list_all_nodes_in_dns(&mut self) {
         self.dns_records = self.nodes.iter().map(|node| node.address).collect();
     }
 
     /// Runs without faults until all nodes form one cluster, and returns the time after `since`. Panics if that exceeds the
     /// maximum.
-    fn time_to_merge(&mut self, since: Duration, max: Duration) -> Duration {
-        while self.clusters() > 1 {
+    fn run_until_clusters_merge(&mut self, since: Duration, max: Duration) -> Duration {
+        while self.cluster_by_node() > 1 {
             self.step(false);
-            assert!(self.now < since + max, "seed {}: {:?}", self.seed, self.clusters);
+            assert!(
+                self.now < since + max,
+                "seed {}: {:?}",
+                self.seed,
+                self.cluster_by_node
+            );
         }
         self.now.saturating_sub(since)
     }
@@ -437,9 +449,9 @@ fn longest_merge_time(meet: impl Fn(&mut Simulation) -> Duration) -> Duration {
 #[test]
 fn nodes_that_are_listed_when_they_boot_meet_within_a_second() {
     let longest_merge_time = longest_merge_time(|sim| {
-        sim.publish_all_nodes();
+        sim.list_all_nodes_in_dns();
         let last_boots = sim.nodes.iter().map(|node| node.starts_at).max().unwrap();
-        sim.time_to_merge(last_boots, SECOND)
+        sim.run_until_clusters_merge(last_boots, SECOND)
     });
     println!("the last met {longest_merge_time:?} after all had booted");
 }
@@ -451,8 +463,8 @@ fn nodes_whose_records_come_two_seconds_late_meet_within_three_seconds() {
             .iter_mut()
             .for_each(|node| node.starts_at = Duration::ZERO);
         sim.advance(2 * SECOND);
-        sim.publish_all_nodes();
-        sim.time_to_merge(sim.now, 3 * SECOND)
+        sim.list_all_nodes_in_dns();
+        sim.run_until_clusters_merge(sim.now, 3 * SECOND)
     });
     println!("the last met {longest_merge_time:?} after their records appeared");
 }
@@ -461,12 +473,12 @@ fn nodes_whose_records_come_two_seconds_late_meet_within_three_seconds() {
 #[test]
 fn nodes_that_are_listed_up_to_fifteen_seconds_late_meet_within_ten_seconds() {
     let longest_merge_time = longest_merge_time(|sim| {
-        sim.has_cache = true;
+        sim.has_dns_cache = true;
         let late = Duration::from_millis(sim.rng.random_range(0..15_000));
         sim.advance(late);
-        sim.publish_all_nodes();
+        sim.list_all_nodes_in_dns();
         let last_boots = sim.nodes.iter().map(|node| node.starts_at).max().unwrap();
-        sim.time_to_merge(sim.now.max(last_boots), 10 * SECOND)
+        sim.run_until_clusters_merge(sim.now.max(last_boots), 10 * SECOND)
     });
     println!("the last met {longest_merge_time:?} after their records appeared");
 }
@@ -479,7 +491,12 @@ fn the_second_question_is_another_one_to_a_cache() {
     let mut ask = |now| {
         search.handle_timeout(now, &mut rng);
         let question = search.poll_query().unwrap();
-        search.handle_answer(question.index, Ok(vec![node_address(1)].into()), now, &mut rng);
+        search.handle_dns_answer(
+            question.source_index,
+            Ok(vec![node_address(1)].into()),
+            now,
+            &mut rng,
+        );
         question.cache_bypass
     };
     assert_ne!(ask(Duration::ZERO), ask(SECOND));
@@ -493,7 +510,7 @@ fn a_node_is_unlisted_while_names_are_answered_for_without_it() {
     assert!(!seeded.status().dns_omits_self, "a seed lists nobody but itself");
     let mut search = Scheduler::new(&[], &service_names(), node_address(1));
     assert!(!search.status().dns_omits_self, "nobody has said anything");
-    let late = Err(ResolveError::Failed("late".into()));
+    let late = Err(ResolveError::QueryFailed("late".into()));
     for (answer, is_unlisted) in [
         (late.clone(), false),
         (Err(ResolveError::NoRecords), true),
@@ -510,14 +527,14 @@ fn a_node_is_unlisted_while_names_are_answered_for_without_it() {
 #[test]
 fn clusters_that_began_apart_are_one_within_ten_seconds() {
     let longest_merge_time = longest_merge_time(|sim| {
-        sim.clusters
+        sim.cluster_by_node
             .iter_mut()
             .for_each(|(node, island)| *island = node % 2);
         sim.update_members();
         let apart = Duration::from_millis(sim.rng.random_range(3_000..60_000));
         sim.advance(apart);
-        sim.publish_all_nodes();
-        sim.time_to_merge(sim.now, 10 * SECOND)
+        sim.list_all_nodes_in_dns();
+        sim.run_until_clusters_merge(sim.now, 10 * SECOND)
     });
     println!("the last were one {longest_merge_time:?} after their records appeared");
 }
@@ -539,15 +556,15 @@ fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
             if sim.rng.random_bool(0.01) {
                 let node = sim.rng.random_range(0..all.len());
                 // Cut off for long, it and the others have forgotten each other.
-                sim.clusters.insert(node, 100 + node);
+                sim.cluster_by_node.insert(node, 100 + node);
                 sim.update_members();
             }
             sim.step(true);
         }
         sim.dns_records = [all, vec![node_address(200)]].concat();
         let shown_at = sim.now.max(3 * SECOND);
-        apart += u32::from(sim.clusters() > 1);
-        longest_merge_time = longest_merge_time.max(sim.time_to_merge(shown_at, 10 * SECOND));
+        apart += u32::from(sim.cluster_by_node() > 1);
+        longest_merge_time = longest_merge_time.max(sim.run_until_clusters_merge(shown_at, 10 * SECOND));
         if seed % 10 != 0 {
             continue;
         }

@@ -8,10 +8,10 @@ use weir_core::decide::{Charge, Limiter, Outcome};
 use weir_core::gossip::ReplicationConfig;
 use weir_core::membership::ModeVersion;
 use weir_core::replica::Generation;
-use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
+use weir_core::{GossipSendThresholds, Hits, KeyHash, Rule, SyncMode};
 
 use super::*;
-use crate::crypto::seal::Envelope;
+use crate::crypto::seal::DatagramCipher;
 use crate::membership::task::MembershipCommand;
 use crate::transport::socket::BoundSocket;
 
@@ -26,7 +26,7 @@ fn replica(name: &str) -> ReplicaId {
 
 fn limiter(mode: SyncMode) -> Arc<Limiter> {
     let rule = Rule::new("all", ["5/year".parse().unwrap()]);
-    let significance = SendThresholds {
+    let significance = GossipSendThresholds {
         alpha_permille: 200,
         epsilon_permille: 0,
     };
@@ -52,7 +52,7 @@ impl Harness {
         let limiter = limiter(mode);
         let flusher = Flusher::default();
         let bound = BoundSocket::bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let envelope = Arc::new(ArcSwap::from_pointee(Envelope::open_to_all("test")));
+        let envelope = Arc::new(ArcSwap::from_pointee(DatagramCipher::open_to_all("test")));
         let transport = Arc::new(Transport::new(bound, envelope, DATAGRAM_BYTES).unwrap());
         let (inbox, _inbox) = mpsc::channel(1);
         let (_view, view) = watch::channel(Arc::default());
@@ -87,7 +87,7 @@ impl Harness {
         replication.set_bounded(Arc::clone(escrow.shares()));
         let driver = Driver {
             escrow,
-            clients: ClientDriver::new(
+            client_sync_driver: ClientSyncDriver::new(
                 &replica("a"),
                 Arc::clone(&limiter),
                 1_000,
@@ -99,10 +99,10 @@ impl Harness {
             sender: Sender::new(Arc::clone(&transport)),
             transport,
             membership_inbox: inbox,
-            to_membership,
+            membership_commands: to_membership,
             view,
             discovery: watch::channel(Arc::default()).1,
-            starts_bounded: false,
+            starts_in_bounded_mode: false,
             commands,
             flusher: flusher.clone(),
             pending_flush_ticket: None,
@@ -127,7 +127,7 @@ impl Harness {
     }
 
     /// Counts one hit for each of `keys` clients. All of these counts are urgent.
-    fn count_hits(&self, keys: u32) {
+    fn record_hits_for_keys(&self, keys: u32) {
         let wall = self.driver.clock.now().wall;
         for key in 1..=keys {
             let charge = Charge {
@@ -157,7 +157,7 @@ async fn a_flush_ends_when_the_last_datagram_that_was_due_has_left_and_not_befor
     let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut harness = Harness::new(Some(peer.local_addr().unwrap()), SyncMode::Gossip);
     // More than one turn sends.
-    harness.count_hits(40_000);
+    harness.record_hits_for_keys(40_000);
     let mut flushed = std::pin::pin!(harness.flusher.request());
     let mut turns = 0;
     while harness.driver.poll().await {
@@ -191,12 +191,12 @@ async fn a_founder_has_its_share_and_publishes_its_roster_after_one_turn() {
     let outcomes: Vec<_> = (0..6).map(|_| check(&harness).outcome).collect();
     assert_eq!(outcomes[4], Outcome::Admitted);
     assert_eq!(outcomes[5], Outcome::Denied { window: 0 });
-    let Ok(MembershipCommand::Publish("roster", text)) = harness.membership.try_recv() else {
+    let Ok(MembershipCommand::PublishAttribute("roster", text)) = harness.membership.try_recv() else {
         panic!("the roster was not published first")
     };
     let record = RosterRecord::from_text(&text).unwrap();
     assert!(record.active && record.members.contains_key(&replica("a")));
-    let Ok(MembershipCommand::Publish("estate", text)) = harness.membership.try_recv() else {
+    let Ok(MembershipCommand::PublishAttribute("estate", text)) = harness.membership.try_recv() else {
         panic!("the estate was not published")
     };
     assert_eq!(HandoffRecord::from_text(&text).unwrap().will, None);

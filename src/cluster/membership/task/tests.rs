@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use weir_core::decide::{Charge, Outcome};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::Generation;
-use weir_core::{Hits, KeyHash, Now, Rule, SendThresholds, UnixMillis};
+use weir_core::{GossipSendThresholds, Hits, KeyHash, Now, Rule, UnixMillis};
 
 use super::*;
 
@@ -31,7 +31,7 @@ const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
 const KEY_COUNT: u64 = 20;
 const DELAY_MILLIS: std::ops::Range<u64> = 1..30;
 const LOSS_RATE: f64 = 0.1;
-const SEND_ALL_COUNTS: SendThresholds = SendThresholds {
+const SEND_ALL_COUNTS: GossipSendThresholds = GossipSendThresholds {
     alpha_permille: 200,
     epsilon_permille: 0,
 };
@@ -40,23 +40,23 @@ type Packet = (SocketAddr, Vec<u8>);
 
 /// The two receive queues of one address, which share one socket in a real process.
 struct Mailbox {
-    messages: UnboundedSender<Packet>,
+    chitchat_messages: UnboundedSender<Packet>,
     frames: UnboundedSender<Packet>,
 }
 
 /// The numbers of packets that the network dropped, by cause.
 #[derive(Clone, Copy, Debug, Default)]
 struct DroppedPackets {
-    lost: u64,
-    blocked: u64,
+    lost_count: u64,
+    partitioned_count: u64,
 }
 
 struct Network {
     rng: SmallRng,
     mailboxes: BTreeMap<SocketAddr, Mailbox>,
     /// The addresses on the far side of a partition.
-    partitioned: BTreeSet<SocketAddr>,
-    faults: DroppedPackets,
+    partitioned_addresses: BTreeSet<SocketAddr>,
+    dropped_packets: DroppedPackets,
 }
 
 type SharedNetwork = Arc<Mutex<Network>>;
@@ -65,23 +65,23 @@ fn with_network<T>(network: &SharedNetwork, act: impl FnOnce(&mut Network) -> T)
     act(&mut network.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-fn network(seed: u64) -> SharedNetwork {
+fn new_network(seed: u64) -> SharedNetwork {
     Arc::new(Mutex::new(Network {
         rng: SmallRng::seed_from_u64(seed),
         mailboxes: BTreeMap::new(),
-        partitioned: BTreeSet::new(),
-        faults: DroppedPackets::default(),
+        partitioned_addresses: BTreeSet::new(),
+        dropped_packets: DroppedPackets::default(),
     }))
 }
 
 /// Sends a chitchat message or a replication frame through the network.
 fn send_packet(network: &SharedNetwork, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>, is_frame: bool) {
     let delay = with_network(network, |net| {
-        if net.partitioned.contains(&from) != net.partitioned.contains(&to) {
-            net.faults.blocked += 1;
+        if net.partitioned_addresses.contains(&from) != net.partitioned_addresses.contains(&to) {
+            net.dropped_packets.partitioned_count += 1;
             None
         } else if net.rng.random_bool(LOSS_RATE) {
-            net.faults.lost += 1;
+            net.dropped_packets.lost_count += 1;
             None
         } else {
             Some(Duration::from_millis(net.rng.random_range(DELAY_MILLIS)))
@@ -96,7 +96,7 @@ fn send_packet(network: &SharedNetwork, from: SocketAddr, to: SocketAddr, bytes:
                 let queue = if is_frame {
                     &mailbox.frames
                 } else {
-                    &mailbox.messages
+                    &mailbox.chitchat_messages
                 };
                 // A node that stopped reading has crashed.
                 let _ = queue.send((from, bytes));
@@ -145,7 +145,7 @@ impl Socket for InMemorySocket {
     }
 }
 
-fn replica(index: u16, generation: u64) -> ReplicaId {
+fn replica_id(index: u16, generation: u64) -> ReplicaId {
     ReplicaId {
         node: format!("n{index}").parse().expect("a node id"),
         generation: Generation(generation),
@@ -153,7 +153,7 @@ fn replica(index: u16, generation: u64) -> ReplicaId {
 }
 
 /// Starts chitchat as a node does. Returns its handle and the queue of received replication frames.
-async fn join(
+async fn start_chitchat(
     network: &SharedNetwork,
     me: &ReplicaId,
     at: SocketAddr,
@@ -162,7 +162,13 @@ async fn join(
     let (messages, inbox) = unbounded_channel();
     let (frames, arriving) = unbounded_channel();
     with_network(network, |net| {
-        net.mailboxes.insert(at, Mailbox { messages, frames })
+        net.mailboxes.insert(
+            at,
+            Mailbox {
+                chitchat_messages: messages,
+                frames,
+            },
+        )
     });
     let config = MembershipConfig {
         me: me.clone(),
@@ -190,7 +196,7 @@ async fn join(
 /// One incarnation of a node: chitchat, and a task that runs the core as the driver does.
 struct Incarnation {
     limiter: Arc<Limiter>,
-    hits: UnboundedSender<KeyHash>,
+    hit_sender: UnboundedSender<KeyHash>,
     peer_count: watch::Receiver<usize>,
     chitchat: ChitchatHandle,
     task: JoinHandle<()>,
@@ -198,10 +204,10 @@ struct Incarnation {
 
 impl Incarnation {
     async fn start(network: &SharedNetwork, index: u16, generation: u64, began: Instant) -> Self {
-        let me = replica(index, generation);
-        let at = address(index);
-        let (chitchat, arriving) = join(network, &me, at, Duration::from_millis(100)).await;
-        let limiter = Arc::new(limiter());
+        let me = replica_id(index, generation);
+        let at = node_address(index);
+        let (chitchat, arriving) = start_chitchat(network, &me, at, Duration::from_millis(100)).await;
+        let limiter = Arc::new(new_limiter());
         let counters = Arc::clone(limiter.counters());
         let (hits, asked) = unbounded_channel();
         let (count, peers) = watch::channel(0);
@@ -210,19 +216,19 @@ impl Incarnation {
             ..ReplicationConfig::default()
         };
         let node = NodeTask {
-            core: Replication::new(me.clone(), counters, replication, generation),
-            table: MemberTable::new(me, 1),
+            replication: Replication::new(me.clone(), counters, replication, generation),
+            member_table: MemberTable::new(me, 1),
             network: Arc::clone(network),
             address: at,
             started_at: began,
             limiter: Arc::clone(&limiter),
             chitchat: chitchat.chitchat(),
-            records: PeerRecords::default(),
+            peer_records: PeerRecords::default(),
             peer_count: count,
         };
         Self {
             limiter,
-            hits,
+            hit_sender: hits,
             peer_count: peers,
             chitchat,
             task: tokio::spawn(node.run(arriving, asked)),
@@ -235,7 +241,7 @@ impl Incarnation {
         self.chitchat.abort();
     }
 
-    fn totals(&self) -> BTreeMap<u128, u64> {
+    fn total_hits_by_key(&self) -> BTreeMap<u128, u64> {
         let mut totals = BTreeMap::new();
         self.limiter.counters().for_each_live(|_, view| {
             totals.insert(view.key.key.0, view.own + view.peers);
@@ -245,14 +251,14 @@ impl Incarnation {
 }
 
 struct NodeTask {
-    core: Replication,
-    table: MemberTable,
+    replication: Replication,
+    member_table: MemberTable,
     network: SharedNetwork,
     address: SocketAddr,
     started_at: Instant,
     limiter: Arc<Limiter>,
     chitchat: Arc<tokio::sync::Mutex<Chitchat>>,
-    records: PeerRecords,
+    peer_records: PeerRecords,
     peer_count: watch::Sender<usize>,
 }
 
@@ -261,27 +267,27 @@ impl NodeTask {
         let mut refresh = tokio::time::interval(Duration::from_millis(50));
         loop {
             // What is overdue is done a moment later, so that virtual time goes on.
-            let wake =
-                (self.started_at + self.core.poll_timeout()).max(Instant::now() + Duration::from_micros(50));
+            let wake = (self.started_at + self.replication.poll_timeout())
+                .max(Instant::now() + Duration::from_micros(50));
             tokio::select! {
                 Some((_, frame)) = frames.recv() => {
                     let now = self.now();
-                    self.core.handle_datagram(&frame, now).expect("peers send frames");
+                    self.replication.handle_datagram(&frame, now).expect("peers send frames");
                 }
                 Some(key) = hits.recv() => {
                     let now = self.now();
                     let charge = Charge { rule: 0, key, hits: Hits::ONE };
                     let decision = self.limiter.check(&[charge], now.wall);
                     assert_eq!(decision.outcome, Outcome::Admitted, "the limit is out of reach");
-                    self.core.handle_local_change(now);
+                    self.replication.handle_local_change(now);
                 }
                 () = tokio::time::sleep_until(wake) => {
                     let now = self.now();
-                    self.core.handle_timeout(now);
+                    self.replication.handle_timeout(now);
                 }
-                _ = refresh.tick() => self.refresh().await,
+                _ = refresh.tick() => self.refresh_view().await,
             }
-            while let Some(transmit) = self.core.poll_transmit() {
+            while let Some(transmit) = self.replication.poll_transmit() {
                 for to in transmit.to.iter() {
                     send_packet(&self.network, self.address, *to, transmit.payload.clone(), true);
                 }
@@ -289,12 +295,12 @@ impl NodeTask {
         }
     }
 
-    async fn refresh(&mut self) {
-        let seen = read_members(&*self.chitchat.lock().await, &mut self.records);
+    async fn refresh_view(&mut self) {
+        let seen = read_members(&*self.chitchat.lock().await, &mut self.peer_records);
         let now = self.now();
-        let view = self.table.view(seen, now.monotonic);
-        self.core.set_frame_version(view.frame_version);
-        self.core.handle_membership(&view.peers, now);
+        let view = self.member_table.build_cluster_view(seen, now.monotonic);
+        self.replication.set_frame_version(view.frame_version);
+        self.replication.handle_membership(&view.peers, now);
         self.peer_count
             .send_if_modified(|known| std::mem::replace(known, view.peers.len()) != view.peers.len());
     }
@@ -308,12 +314,12 @@ impl NodeTask {
     }
 }
 
-fn limiter() -> Limiter {
+fn new_limiter() -> Limiter {
     let rule = Rule::new("together", ["500/year".parse().expect("a limit")]);
     Limiter::new(vec![rule], SyncMode::Gossip, SEND_ALL_COUNTS, 4_096)
 }
 
-fn address(index: u16) -> SocketAddr {
+fn node_address(index: u16) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, 1], 7000 + index))
 }
 
@@ -322,32 +328,32 @@ struct TestCluster {
     network: SharedNetwork,
     started_at: Instant,
     nodes: Vec<Incarnation>,
-    admitted_hits: BTreeMap<u128, u64>,
+    admitted_hits_by_key: BTreeMap<u128, u64>,
     rng: SmallRng,
 }
 
 impl TestCluster {
     async fn start(nodes: u16, seed: u64) -> Self {
         let mut together = Self {
-            network: network(seed),
+            network: new_network(seed),
             started_at: Instant::now(),
             nodes: Vec::new(),
-            admitted_hits: BTreeMap::new(),
+            admitted_hits_by_key: BTreeMap::new(),
             rng: SmallRng::seed_from_u64(!seed),
         };
         for index in 0..nodes {
-            together.join(index, 1).await;
+            together.start_node(index, 1).await;
         }
         together.wait_for_peers(usize::from(nodes) - 1).await;
         together
     }
 
-    async fn join(&mut self, index: u16, generation: u64) {
+    async fn start_node(&mut self, index: u16, generation: u64) {
         let life = Incarnation::start(&self.network, index, generation, self.started_at).await;
         // What discovery does with a seed, until it answers.
         for _ in 0..5 {
-            life.chitchat.gossip(address(0)).expect("it runs");
-            life.chitchat.gossip(address(1)).expect("it runs");
+            life.chitchat.gossip(node_address(0)).expect("it runs");
+            life.chitchat.gossip(node_address(1)).expect("it runs");
         }
         match self.nodes.get_mut(usize::from(index)) {
             Some(former) => *former = life,
@@ -361,8 +367,8 @@ impl TestCluster {
             let node = self.rng.random_range(nodes.clone());
             let key = u128::from(self.rng.random_range(1..=KEY_COUNT))
                 .wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
-            *self.admitted_hits.entry(key).or_default() += 1;
-            self.nodes[node].hits.send(KeyHash(key)).expect("it runs");
+            *self.admitted_hits_by_key.entry(key).or_default() += 1;
+            self.nodes[node].hit_sender.send(KeyHash(key)).expect("it runs");
             tokio::time::sleep(Duration::from_secs(1) / u32::try_from(count).expect("few")).await;
         }
     }
@@ -382,7 +388,7 @@ impl TestCluster {
             together
                 .nodes
                 .iter()
-                .all(|life| life.totals() == together.admitted_hits)
+                .all(|life| life.total_hits_by_key() == together.admitted_hits_by_key)
         })
         .await;
     }
@@ -398,10 +404,10 @@ impl TestCluster {
                     .iter()
                     .map(|life| *life.peer_count.borrow())
                     .collect::<Vec<_>>(),
-                self.admitted_hits.values().sum::<u64>(),
+                self.admitted_hits_by_key.values().sum::<u64>(),
                 self.nodes
                     .iter()
-                    .map(|life| life.totals().values().sum::<u64>())
+                    .map(|life| life.total_hits_by_key().values().sum::<u64>())
                     .collect::<Vec<_>>(),
             );
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -416,8 +422,8 @@ async fn run_fault_scenario(seed: u64) -> DroppedPackets {
     together.send_hits(200, 0..5).await;
     together.wait_for_convergence().await;
 
-    let island = BTreeSet::from([address(3), address(4)]);
-    with_network(&together.network, |net| net.partitioned = island);
+    let island = BTreeSet::from([node_address(3), node_address(4)]);
+    with_network(&together.network, |net| net.partitioned_addresses = island);
     together.send_hits(200, 0..5).await;
     together
         .wait_until("each side sees itself alone", |together| {
@@ -430,19 +436,19 @@ async fn run_fault_scenario(seed: u64) -> DroppedPackets {
         })
         .await;
     together.send_hits(200, 0..5).await;
-    with_network(&together.network, |net| net.partitioned.clear());
+    with_network(&together.network, |net| net.partitioned_addresses.clear());
     together.wait_for_peers(4).await;
     together.wait_for_convergence().await;
 
     // All know what it counted: a crash takes nothing with it.
     together.nodes[2].kill();
-    together.join(2, 2).await;
+    together.start_node(2, 2).await;
     together.send_hits(100, 0..2).await;
     together.wait_for_peers(4).await;
     together.send_hits(200, 0..5).await;
     together.wait_for_convergence().await;
     together.nodes.iter().for_each(Incarnation::kill);
-    with_network(&together.network, |net| net.faults)
+    with_network(&together.network, |net| net.dropped_packets)
 }
 
 #[tokio::test(start_paused = true)]
@@ -451,7 +457,7 @@ async fn chitchat_and_the_core_converge_through_loss_a_partition_and_a_restart()
         let faults = run_fault_scenario(seed).await;
         println!("seed {seed}: {faults:?}");
         assert!(
-            faults.lost > 100 && faults.blocked > 100,
+            faults.lost_count > 100 && faults.partitioned_count > 100,
             "seed {seed}: {faults:?}"
         );
     }
@@ -459,15 +465,16 @@ async fn chitchat_and_the_core_converge_through_loss_a_partition_and_a_restart()
 
 #[tokio::test(start_paused = true)]
 async fn the_dead_are_forgotten_though_some_node_restarts_all_the_time() {
-    const NODES: u16 = 5;
-    let network = network(1);
+    const NODE_COUNT: u16 = 5;
+    let network = new_network(1);
     let mut lives = BTreeMap::new();
-    for life in 0..12 * u64::from(NODES) {
-        let index = u16::try_from(life % u64::from(NODES)).expect("few");
-        let me = replica(index, life);
-        let (chitchat, _frames) = join(&network, &me, address(index), Duration::from_secs(1)).await;
-        for other in (0..NODES).filter(|other| *other != index) {
-            chitchat.gossip(address(other)).expect("it runs");
+    for life in 0..12 * u64::from(NODE_COUNT) {
+        let index = u16::try_from(life % u64::from(NODE_COUNT)).expect("few");
+        let me = replica_id(index, life);
+        let (chitchat, _frames) =
+            start_chitchat(&network, &me, node_address(index), Duration::from_secs(1)).await;
+        for other in (0..NODE_COUNT).filter(|other| *other != index) {
+            chitchat.gossip(node_address(other)).expect("it runs");
         }
         if let Some(former) = lives.insert(index, chitchat) {
             former.abort();
@@ -480,7 +487,7 @@ async fn the_dead_are_forgotten_though_some_node_restarts_all_the_time() {
             .await;
         assert!(
             (5..=8).contains(&known),
-            "n{index} carries {known} lives of {NODES} nodes"
+            "n{index} carries {known} lives of {NODE_COUNT} nodes"
         );
         chitchat.abort();
     }

@@ -10,25 +10,25 @@ use rand::{Rng as _, SeedableRng as _};
 use super::*;
 use crate::crypto::keyring::{GossipKey, Keyring};
 use crate::crypto::nonce::Sequencer;
-use crate::crypto::seal::Envelope;
+use crate::crypto::seal::DatagramCipher;
 
 const NODE_COUNT: usize = 4;
-const STEP: Duration = Duration::from_millis(20);
+const STEP_DURATION: Duration = Duration::from_millis(20);
 const DELAY_STEPS: std::ops::Range<u32> = 0..5;
-const ATTACKER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(10, 9, 9, 9)), 9);
+const ATTACKER_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(10, 9, 9, 9)), 9);
 /// A cycle of keyrings. Each decrypts the datagrams of the previous one, and every key is reused.
 const KEYRINGS: [&[u64]; 6] = [&[1], &[1, 2], &[2, 1], &[2], &[2, 1], &[1, 2]];
 /// The maximum age of an accepted datagram: the validity of a response, plus twice the age of recent numbers, plus a margin.
 const ACCEPTED_AGE_MAX: Duration = Duration::from_secs(20 + 2 + 1);
 
-fn address(node: usize) -> SocketAddr {
+fn node_address(node: usize) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, u8::try_from(node).unwrap()], 7))
 }
 
-fn envelope(ring: &[u64]) -> Envelope {
+fn envelope_with_keys(ring: &[u64]) -> DatagramCipher {
     let key = |seed: &u64| GossipKey::generate(&mut StdRng::seed_from_u64(*seed)).to_base64() + "\n";
     let lines: String = ring.iter().map(key).collect();
-    Envelope::sealed(&Keyring::parse(&lines).unwrap(), "weir")
+    DatagramCipher::sealed(&Keyring::parse(&lines).unwrap(), "weir")
 }
 
 /// One incarnation of a node.
@@ -54,14 +54,14 @@ impl Node {
 struct Packet {
     arrives_at: Duration,
     from: SocketAddr,
-    to: usize,
+    receiver_index: usize,
     datagram: Vec<u8>,
 }
 
 struct World {
     rng: StdRng,
     now: Duration,
-    envelope: Envelope,
+    envelope: DatagramCipher,
     nodes: Vec<Node>,
     in_flight: Vec<Packet>,
     /// All datagrams that were ever sent.
@@ -69,7 +69,7 @@ struct World {
     /// When each message was sent, by its number.
     send_times: Vec<Duration>,
     accepted_count: usize,
-    replays: usize,
+    replay_count: usize,
 }
 
 impl World {
@@ -81,23 +81,23 @@ impl World {
                 .collect(),
             rng,
             now: Duration::ZERO,
-            envelope: envelope(KEYRINGS[0]),
+            envelope: envelope_with_keys(KEYRINGS[0]),
             in_flight: Vec::new(),
             recorded_datagrams: Vec::new(),
             send_times: Vec::new(),
             accepted_count: 0,
-            replays: 0,
+            replay_count: 0,
         }
     }
 
     /// Sends a new message from one node to another.
-    fn send_new(&mut self) {
+    fn send_new_message(&mut self) {
         let from = self.rng.random_range(0..NODE_COUNT);
         let to = (from + self.rng.random_range(1..NODE_COUNT)) % NODE_COUNT;
         let mut plaintext = [0; 40];
         plaintext[1..9].copy_from_slice(&(self.send_times.len() as u64).to_be_bytes());
         self.send_times.push(self.now);
-        self.send_datagram(from, address(to), &plaintext);
+        self.send_datagram(from, node_address(to), &plaintext);
     }
 
     fn send_datagram(&mut self, from: usize, to: SocketAddr, plaintext: &[u8]) {
@@ -106,13 +106,13 @@ impl World {
         self.envelope
             .encrypt_sequenced(stamp, &[plaintext], &mut datagram);
         self.recorded_datagrams.push(datagram.clone());
-        if let Some(to) = (0..NODE_COUNT).find(|&node| address(node) == to) {
+        if let Some(to) = (0..NODE_COUNT).find(|&node| node_address(node) == to) {
             let copies = 1 + usize::from(self.rng.random_ratio(1, 10));
             for _ in 0..copies {
                 self.in_flight.push(Packet {
-                    arrives_at: self.now + STEP * self.rng.random_range(DELAY_STEPS),
-                    from: address(from),
-                    to,
+                    arrives_at: self.now + STEP_DURATION * self.rng.random_range(DELAY_STEPS),
+                    from: node_address(from),
+                    receiver_index: to,
                     datagram: datagram.clone(),
                 });
             }
@@ -120,27 +120,30 @@ impl World {
     }
 
     /// Replays a recorded datagram between random addresses.
-    fn replay(&mut self) {
+    fn replay_recorded_datagram(&mut self) {
         let Some(datagram) = self.recorded_datagrams.choose(&mut self.rng).cloned() else {
             return;
         };
-        self.replays += 1;
-        let from = [ATTACKER, address(self.rng.random_range(0..NODE_COUNT))];
+        self.replay_count += 1;
+        let from = [
+            ATTACKER_ADDRESS,
+            node_address(self.rng.random_range(0..NODE_COUNT)),
+        ];
         self.in_flight.push(Packet {
             arrives_at: self.now,
             from: *from.choose(&mut self.rng).unwrap(),
-            to: self.rng.random_range(0..NODE_COUNT),
+            receiver_index: self.rng.random_range(0..NODE_COUNT),
             datagram,
         });
     }
 
-    fn restart(&mut self) {
+    fn restart_random_node(&mut self) {
         let node = self.rng.random_range(0..NODE_COUNT);
         self.nodes[node] = Node::new(&mut self.rng, self.now);
     }
 
-    fn step(&mut self) {
-        self.now += STEP;
+    fn advance_one_step(&mut self) {
+        self.now += STEP_DURATION;
         for node in &mut self.nodes {
             node.guard.tick(node.sequencer.last_sequence(), self.now);
         }
@@ -158,22 +161,22 @@ impl World {
         let Ok((stamp, plaintext)) = self.envelope.decrypt_sequenced(&mut packet.datagram) else {
             return;
         };
-        let (stamp, to) = (stamp.expect("all datagrams are numbered"), packet.to);
+        let (stamp, to) = (stamp.expect("all datagrams are numbered"), packet.receiver_index);
         let guard = &mut self.nodes[to].guard;
         let judgement = guard.check(stamp, packet.from, plaintext, self.now, &mut self.rng);
         if judgement.is_accepted {
             let plaintext = plaintext.to_vec();
-            self.accept(to, &plaintext);
+            self.record_accepted_message(to, &plaintext);
         }
         if let Some(greeting) = judgement.reply {
             self.send_datagram(to, packet.from, &greeting.to_plaintext());
         }
-        while let Some(held) = self.nodes[to].guard.next_verified() {
-            self.accept(to, &held.plaintext);
+        while let Some(held) = self.nodes[to].guard.pop_verified_datagram() {
+            self.record_accepted_message(to, &held.plaintext);
         }
     }
 
-    fn accept(&mut self, by: usize, plaintext: &[u8]) {
+    fn record_accepted_message(&mut self, by: usize, plaintext: &[u8]) {
         let message = u64::from_be_bytes(plaintext[1..9].try_into().unwrap());
         let sent_at = self.send_times[usize::try_from(message).unwrap()];
         let node = &mut self.nodes[by];
@@ -200,18 +203,18 @@ fn a_recording_is_never_taken_whatever_its_age_through_restarts_silence_and_key_
         let mut world = World::new(seed);
         for step in 0_usize..6_000 {
             if step % 400 == 0 {
-                world.envelope = envelope(KEYRINGS[(step / 400) % KEYRINGS.len()]);
+                world.envelope = envelope_with_keys(KEYRINGS[(step / 400) % KEYRINGS.len()]);
             }
             // Half of the time all are silent, but for the replays.
             if step % 3_000 < 1_500 {
-                world.send_new();
+                world.send_new_message();
             }
-            world.replay();
+            world.replay_recorded_datagram();
             if world.rng.random_ratio(1, 200) {
-                world.restart();
+                world.restart_random_node();
                 restarts += 1;
             }
-            world.step();
+            world.advance_one_step();
         }
         accepted += world.accepted_count;
     }
@@ -225,11 +228,11 @@ fn whatever_is_replayed_every_message_between_living_nodes_is_taken_once() {
         println!("seed {seed}");
         let mut world = World::new(seed);
         for _ in 0..2_000 {
-            world.send_new();
-            world.replay();
-            world.step();
+            world.send_new_message();
+            world.replay_recorded_datagram();
+            world.advance_one_step();
         }
-        (0..100).for_each(|_| world.step());
+        (0..100).for_each(|_| world.advance_one_step());
         // A copy for somebody else that is still young is taken there, too.
         let addressed = world.send_times.len();
         assert!(
@@ -237,7 +240,7 @@ fn whatever_is_replayed_every_message_between_living_nodes_is_taken_once() {
             "{} of {addressed}",
             world.accepted_count
         );
-        assert!(world.replays > 1_000);
+        assert!(world.replay_count > 1_000);
     }
 }
 
@@ -252,7 +255,13 @@ fn guard_with_challenge(now: Duration) -> (ReplayGuard, ReplayHandshake) {
         incarnation: incarnation_id(2),
         sequence: 7,
     };
-    let judgement = guard.check(stamp, ATTACKER, &[0; 40], now, &mut StdRng::seed_from_u64(3));
+    let judgement = guard.check(
+        stamp,
+        ATTACKER_ADDRESS,
+        &[0; 40],
+        now,
+        &mut StdRng::seed_from_u64(3),
+    );
     assert!(!judgement.is_accepted);
     (guard, judgement.reply.expect("a question"))
 }
@@ -262,9 +271,9 @@ fn an_answer_proves_the_life_that_was_asked_while_the_question_is_young() {
     let answer = |question: ReplayHandshake, of: u64, at: u64| {
         let (mut guard, _) = guard_with_challenge(Duration::ZERO);
         let greeting = ReplayHandshake {
-            response: question.challenge,
+            response_nonce: question.challenge_nonce,
             sequence_floor: 6,
-            challenge: 0,
+            challenge_nonce: 0,
         };
         let stamp = DatagramId {
             incarnation: incarnation_id(of),
@@ -272,15 +281,15 @@ fn an_answer_proves_the_life_that_was_asked_while_the_question_is_young() {
         };
         let mut rng = StdRng::seed_from_u64(4);
         let now = Duration::from_millis(at);
-        guard.check(stamp, ATTACKER, &greeting.to_plaintext(), now, &mut rng);
-        guard.next_verified().is_some()
+        guard.check(stamp, ATTACKER_ADDRESS, &greeting.to_plaintext(), now, &mut rng);
+        guard.pop_verified_datagram().is_some()
     };
     let (_, question) = guard_with_challenge(Duration::ZERO);
     assert!(answer(question, 2, 100));
     assert!(!answer(question, 3, 100), "another life");
     assert!(!answer(question, 2, 6_000), "an answer that was kept");
     let guessed = ReplayHandshake {
-        challenge: question.challenge ^ 1,
+        challenge_nonce: question.challenge_nonce ^ 1,
         ..question
     };
     assert!(!answer(guessed, 2, 100));
@@ -295,17 +304,21 @@ fn a_flood_of_recordings_leaves_nothing_but_counts() {
             incarnation: IncarnationId::random(&mut rng),
             sequence: number,
         };
-        guard.check(stamp, ATTACKER, &[0; 4_000], Duration::ZERO, &mut rng);
+        guard.check(stamp, ATTACKER_ADDRESS, &[0; 4_000], Duration::ZERO, &mut rng);
         assert!(
             guard.pending_datagrams.len() <= PENDING_DATAGRAMS_MAX
-                && guard.pending_bytes <= PENDING_BYTES_MAX
+                && guard.pending_datagram_bytes <= PENDING_DATAGRAM_BYTES_MAX
         );
         assert!(guard.challenges.len() <= CHALLENGES_MAX);
     }
-    let refused = guard.tick(0, Duration::ZERO).unverified + guard.tick(0, PENDING_AGE_MAX * 2).unverified;
-    let rest = guard.tick(0, PENDING_AGE_MAX * 2).unverified;
+    let refused =
+        guard.tick(0, Duration::ZERO).unverified + guard.tick(0, PENDING_DATAGRAM_AGE_MAX * 2).unverified;
+    let rest = guard.tick(0, PENDING_DATAGRAM_AGE_MAX * 2).unverified;
     assert_eq!(refused + rest, 5_001);
-    assert_eq!((guard.pending_datagrams.len(), guard.pending_bytes), (0, 0));
+    assert_eq!(
+        (guard.pending_datagrams.len(), guard.pending_datagram_bytes),
+        (0, 0)
+    );
 }
 
 #[test]
@@ -316,7 +329,15 @@ fn what_is_shorter_than_a_greeting_provokes_none() {
         sequence: 1,
     };
     let mut rng = StdRng::seed_from_u64(1);
-    let mut judge = |length| guard.check(stamp, ATTACKER, &vec![0; length], Duration::ZERO, &mut rng);
-    assert_eq!(judge(ReplayHandshake::BYTES - 1).reply, None);
-    assert!(judge(ReplayHandshake::BYTES).reply.is_some());
+    let mut judge = |length| {
+        guard.check(
+            stamp,
+            ATTACKER_ADDRESS,
+            &vec![0; length],
+            Duration::ZERO,
+            &mut rng,
+        )
+    };
+    assert_eq!(judge(ReplayHandshake::ENCODED_BYTES - 1).reply, None);
+    assert!(judge(ReplayHandshake::ENCODED_BYTES).reply.is_some());
 }

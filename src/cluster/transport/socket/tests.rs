@@ -28,7 +28,7 @@ impl RawSocket {
         self.0.local_addr().unwrap()
     }
 
-    fn receive(&self, count: u64) -> Vec<Vec<u8>> {
+    fn receive_datagrams(&self, count: u64) -> Vec<Vec<u8>> {
         let mut buffer = vec![0; RECEIVE_BYTES_MAX];
         let one = |_| {
             let length = self.0.recv(&mut buffer).unwrap();
@@ -38,19 +38,19 @@ impl RawSocket {
     }
 }
 
-fn envelope() -> Envelope {
+fn test_envelope() -> DatagramCipher {
     let mut rng = StdRng::seed_from_u64(1);
     let ring = Keyring::parse(&GossipKey::generate(&mut rng).to_base64()).unwrap();
-    Envelope::sealed(&ring, "test")
+    DatagramCipher::sealed(&ring, "test")
 }
 
-fn transport(datagram_bytes: usize) -> Arc<Transport> {
+fn bind_transport(datagram_bytes: usize) -> Arc<Transport> {
     let bound = BoundSocket::bind(LOOPBACK).unwrap();
-    let envelope = Arc::new(ArcSwap::from_pointee(envelope()));
+    let envelope = Arc::new(ArcSwap::from_pointee(test_envelope()));
     Arc::new(Transport::new(bound, envelope, datagram_bytes).unwrap())
 }
 
-fn receiver(transport: &Arc<Transport>) -> Receiver {
+fn new_receiver(transport: &Arc<Transport>) -> Receiver {
     let me = ReplicaId {
         node: "a".parse().unwrap(),
         generation: Generation(1_700_000_000_000_000),
@@ -69,8 +69,12 @@ fn datagrams_sent(transport: &Transport) -> u64 {
 }
 
 /// Delivers the `datagrams` of `from` to `to`, and returns the messages received once `from` has responded to the challenge.
-async fn deliver(datagrams: &[Vec<u8>], from: &Arc<Transport>, to: &Arc<Transport>) -> Vec<Vec<u8>> {
-    let (mut sender, mut receiver) = (receiver(from), receiver(to));
+async fn deliver_with_handshake(
+    datagrams: &[Vec<u8>],
+    from: &Arc<Transport>,
+    to: &Arc<Transport>,
+) -> Vec<Vec<u8>> {
+    let (mut sender, mut receiver) = (new_receiver(from), new_receiver(to));
     for datagram in datagrams {
         from.socket.get_ref().send_to(datagram, to.address()).unwrap();
     }
@@ -82,7 +86,7 @@ async fn deliver(datagrams: &[Vec<u8>], from: &Arc<Transport>, to: &Arc<Transpor
             () = tokio::time::sleep(TIMEOUT) => panic!("no message has come"),
         }
         while let Some(received) = receiver.receive(Duration::ZERO) {
-            if let Received::Message(_, message) = received {
+            if let Received::MembershipMessage(_, message) = received {
                 messages.push(message);
             }
         }
@@ -100,19 +104,19 @@ async fn the_largest_membership_message_arrives_in_datagrams_of_the_size_that_is
         .collect();
     for datagram_bytes in [crate::DATAGRAM_BYTES_MIN, 1_200, 9_000, 65_000] {
         let wire = RawSocket::new();
-        let transport = transport(datagram_bytes);
+        let transport = bind_transport(datagram_bytes);
         Sender::new(Arc::clone(&transport))
             .send_message(wire.address(), &message)
             .await;
-        let datagrams = wire.receive(datagrams_sent(&transport));
+        let datagrams = wire.receive_datagrams(datagrams_sent(&transport));
         let longest = datagrams.iter().map(Vec::len).max();
         assert_eq!(longest, Some(datagram_bytes), "full datagrams, and none above");
-        assert_eq!(transport.counters().too_long.get(), 0);
+        assert_eq!(transport.counters().dropped_too_long.get(), 0);
         // Any order will do.
         let reversed: Vec<_> = datagrams.into_iter().rev().collect();
-        let receiver = self::transport(datagram_bytes);
+        let receiver = self::bind_transport(datagram_bytes);
         assert_eq!(
-            deliver(&reversed, &transport, &receiver).await,
+            deliver_with_handshake(&reversed, &transport, &receiver).await,
             std::slice::from_ref(&message)
         );
     }
@@ -121,21 +125,27 @@ async fn the_largest_membership_message_arrives_in_datagrams_of_the_size_that_is
 #[tokio::test]
 async fn a_frame_fills_a_datagram_to_the_last_byte_and_one_byte_more_is_not_sent() {
     const DATAGRAM_BYTES: usize = 1_200;
-    let room = DATAGRAM_BYTES - Envelope::OVERHEAD_BYTES - fragment::FRAME_HEADER.len();
+    let room = DATAGRAM_BYTES - DatagramCipher::OVERHEAD_BYTES - fragment::FRAME_HEADER.len();
     let wire = RawSocket::new();
-    let transport = transport(DATAGRAM_BYTES);
+    let transport = bind_transport(DATAGRAM_BYTES);
     let mut sender = Sender::new(Arc::clone(&transport));
     sender.send_frame(&[wire.address()], &vec![7; room + 1]).await;
     assert_eq!(
-        (datagrams_sent(&transport), transport.counters().too_long.get()),
+        (
+            datagrams_sent(&transport),
+            transport.counters().dropped_too_long.get()
+        ),
         (0, 1)
     );
     sender.send_frame(&[wire.address()], &vec![7; room]).await;
     assert_eq!(
-        (datagrams_sent(&transport), transport.counters().too_long.get()),
+        (
+            datagrams_sent(&transport),
+            transport.counters().dropped_too_long.get()
+        ),
         (1, 1)
     );
-    assert_eq!(wire.receive(1)[0].len(), DATAGRAM_BYTES);
+    assert_eq!(wire.receive_datagrams(1)[0].len(), DATAGRAM_BYTES);
 }
 
 /// The kernel grants at most `net.core.rmem_max`, and doubles it for its own bookkeeping (socket(7)).
@@ -155,17 +165,17 @@ fn the_socket_has_the_buffers_that_it_asked_for_or_the_most_that_the_kernel_gran
 }
 
 /// Encrypts `plaintext` as the first release does, and describes how `receiver` handles it.
-async fn receive_legacy(receiver: &mut Receiver, plaintext: &[u8], at: Duration) -> String {
+async fn describe_legacy_receipt(receiver: &mut Receiver, plaintext: &[u8], at: Duration) -> String {
     let socket = StdUdpSocket::bind(LOOPBACK).unwrap();
     let mut datagram = Vec::new();
-    envelope().seal(&mut StdRng::seed_from_u64(9), &[plaintext], &mut datagram);
+    test_envelope().seal(&mut StdRng::seed_from_u64(9), &[plaintext], &mut datagram);
     let to = receiver.transport.address();
     socket.send_to(&datagram, to).unwrap();
     receiver.readable().await;
     match receiver.receive(at).expect("it has arrived") {
         Received::Frame(_) => "frame",
-        Received::Message(..) => "message",
-        Received::Unverified(from) => {
+        Received::MembershipMessage(..) => "message",
+        Received::UnverifiedSender(from) => {
             assert_eq!(from, socket.local_addr().unwrap());
             "call"
         }
@@ -176,8 +186,8 @@ async fn receive_legacy(receiver: &mut Receiver, plaintext: &[u8], at: Duration)
 
 #[tokio::test]
 async fn of_the_first_release_only_what_names_this_life_is_taken_and_frames_while_such_a_node_lives() {
-    let transport = transport(1_200);
-    let mut receiver = receiver(&transport);
+    let transport = bind_transport(1_200);
+    let mut receiver = new_receiver(&transport);
     let message = |generation: u64| {
         let id = chitchat::ChitchatId::new("a", generation, LOOPBACK);
         [
@@ -189,23 +199,35 @@ async fn of_the_first_release_only_what_names_this_life_is_taken_and_frames_whil
     };
     let second = Duration::from_secs(1);
     let this_life = message(1_700_000_000_000_000);
-    assert_eq!(receive_legacy(&mut receiver, &this_life, second).await, "message");
-    let former_life = message(1_600_000_000_000_000);
-    assert_eq!(receive_legacy(&mut receiver, &former_life, second).await, "call");
     assert_eq!(
-        receive_legacy(&mut receiver, &former_life, second).await,
+        describe_legacy_receipt(&mut receiver, &this_life, second).await,
+        "message"
+    );
+    let former_life = message(1_600_000_000_000_000);
+    assert_eq!(
+        describe_legacy_receipt(&mut receiver, &former_life, second).await,
+        "call"
+    );
+    assert_eq!(
+        describe_legacy_receipt(&mut receiver, &former_life, second).await,
         "nothing",
         "calls are few"
     );
     let nothing_new = [1, 83, 176, 0, 2, 0];
     assert_eq!(
-        receive_legacy(&mut receiver, &nothing_new, second * 2).await,
+        describe_legacy_receipt(&mut receiver, &nothing_new, second * 2).await,
         "nothing"
     );
 
     let frame = [0, 3, 1];
-    assert_eq!(receive_legacy(&mut receiver, &frame, second).await, "nothing");
-    receiver.set_legacy_peers(true);
-    assert_eq!(receive_legacy(&mut receiver, &frame, second).await, "frame");
-    assert_eq!(transport.counters().unverified.get(), 3);
+    assert_eq!(
+        describe_legacy_receipt(&mut receiver, &frame, second).await,
+        "nothing"
+    );
+    receiver.set_has_legacy_peers(true);
+    assert_eq!(
+        describe_legacy_receipt(&mut receiver, &frame, second).await,
+        "frame"
+    );
+    assert_eq!(transport.counters().dropped_unverified.get(), 3);
 }

@@ -1,7 +1,7 @@
 //! The inverse of expansion: writes settings so that literal text stays literal and variables are read at startup.
 
-use super::{SettingContext, decode, references_in, unredacted_prefix_len};
-use crate::document::{Item, Secret};
+use super::{SettingContext, decode_secret_text, references_in, unredacted_prefix_len};
+use crate::document::{InterpolatedString, Item};
 
 impl Item {
     /// Returns the text of a configuration file that has these settings after its references are expanded.
@@ -11,7 +11,7 @@ impl Item {
             let (values, key) = setting.value_type.child(name)?;
             Some(setting.child(values, key))
         };
-        let write = |setting: SettingContext, secret: &Secret| {
+        let write = |setting: SettingContext, secret: &InterpolatedString| {
             let form = setting.expandable_format()?;
             Some(secret.to_reference_text(unredacted_prefix_len(form, &secret.text)))
         };
@@ -21,24 +21,24 @@ impl Item {
     }
 }
 
-impl Secret {
+impl InterpolatedString {
     /// Returns the text to which a reference expands if its variable has this `value`, or `None` if the value is invalid.
-    pub fn value_of_variable(value: &str) -> Option<String> {
-        decode("", value.as_bytes()).ok()
+    pub fn expanded_variable_text(value: &str) -> Option<String> {
+        decode_secret_text("", value.as_bytes()).ok()
     }
 
     /// Returns whether expansion would find every reference of this secret. A literal `$` before one would escape it.
-    pub fn survives_expansion(&self) -> bool {
+    pub fn are_references_expandable(&self) -> bool {
         let written = self.to_reference_text(0);
         let found = references_in(&written).filter(|found| found.name("escape").is_none());
         let names = found.map(|found| found.name("variable").map(|name| name.as_str()));
-        names.eq(self.variables.iter().map(|(_, name)| Some(name.as_str())))
+        names.eq(self.variable_spans.iter().map(|(_, name)| Some(name.as_str())))
     }
 
     /// Returns the text with references and escapes. The first `public_bytes` are not expanded, and have no variable.
     fn to_reference_text(&self, public_bytes: usize) -> String {
         let (mut written, mut done) = (self.text[..public_bytes].to_owned(), public_bytes);
-        for (range, name) in &self.variables {
+        for (range, name) in &self.variable_spans {
             push_escaped(&mut written, &self.text[done..range.start]);
             written.extend(["${env:", name, "}"]);
             done = range.end;

@@ -21,7 +21,7 @@ use crate::schema::forms::{Redaction, TextFormat};
 use crate::schema::setting::{Key, SecretReferenceMode};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
-use crate::text::format::hex;
+use crate::text::format::encode_hex;
 use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 use crate::tree::{Node, Value};
 
@@ -61,9 +61,9 @@ const CREDENTIAL_NAME_PARTS: [&str; 7] = ["auth", "cookie", "key", "passw", "sec
 #[derive(Clone, Copy)]
 pub struct SecretSources<'s> {
     /// Looks up an environment variable.
-    pub variable: &'s dyn Fn(&str) -> Option<OsString>,
+    pub env_lookup: &'s dyn Fn(&str) -> Option<OsString>,
     /// Reads at most the given number of bytes from a file.
-    pub file: &'s dyn Fn(&Path, usize) -> io::Result<Vec<u8>>,
+    pub file_reader: &'s dyn Fn(&Path, usize) -> io::Result<Vec<u8>>,
 }
 
 impl SecretSources<'_> {
@@ -73,9 +73,9 @@ impl SecretSources<'_> {
     /// The file is unreadable, too large, empty or not text. The message never includes its content.
     pub fn read_file(self, path: &Path) -> Result<String, String> {
         let name = format!("secret file `{}`", sanitize_for_message(&path.to_string_lossy()));
-        match (self.file)(path, SECRET_FILE_BYTES_MAX + 1) {
+        match (self.file_reader)(path, SECRET_FILE_BYTES_MAX + 1) {
             Ok(bytes) if bytes.len() > SECRET_FILE_BYTES_MAX => Err(format!("{name} exceeds 2 MiB")),
-            Ok(bytes) => decode(&name, &bytes),
+            Ok(bytes) => decode_secret_text(&name, &bytes),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!("{name} not found")),
             Err(error) => Err(format!("cannot read {name}: {error}")),
         }
@@ -83,13 +83,13 @@ impl SecretSources<'_> {
 
     fn read_variable(self, variable: &str) -> Result<String, String> {
         let name = format!("environment variable `{}`", sanitize_for_message(variable));
-        let value = (self.variable)(variable).ok_or_else(|| format!("{name} is not set"))?;
-        decode(&name, value.as_encoded_bytes())
+        let value = (self.env_lookup)(variable).ok_or_else(|| format!("{name} is not set"))?;
+        decode_secret_text(&name, value.as_encoded_bytes())
     }
 }
 
 /// Removes the byte order mark and the final line breaks that editors and `echo` add.
-fn decode(name: &str, bytes: &[u8]) -> Result<String, String> {
+fn decode_secret_text(name: &str, bytes: &[u8]) -> Result<String, String> {
     let text = std::str::from_utf8(bytes)
         .ok()
         .filter(|text| !text.contains('\0'));
@@ -146,14 +146,14 @@ impl Layer {
 }
 
 /// Returns a valid value of `form` that differs for each `text`, because some secrets must be unique.
-fn placeholder(form: &TextFormat, text: &str) -> String {
+fn secret_placeholder(form: &TextFormat, text: &str) -> String {
     let mut examples = form.examples.iter();
     let example = examples.find(|example| form.redact(example) != **example);
     match example.copied().unwrap_or_default() {
         pem if pem.contains('\n') => pem.to_owned(),
         example => {
             let prefix = example.trim_end_matches(|c| !":=}".contains(c));
-            format!("{prefix}{}", hex(&Sha256::digest(text)))
+            format!("{prefix}{}", encode_hex(&Sha256::digest(text)))
         }
     }
 }
@@ -202,11 +202,11 @@ impl SettingContext {
 
     fn child(self, values: ValueType, key: Option<&'static Key>) -> Self {
         let references = match (self.reference_mode, key) {
-            (SecretReferenceMode::Literal | SecretReferenceMode::Forwarded, _) | (_, None) => {
+            (SecretReferenceMode::Literal | SecretReferenceMode::ForwardedUpstream, _) | (_, None) => {
                 self.reference_mode
             }
             (_, Some(key)) if !key.is_allowed_in_file => SecretReferenceMode::Literal,
-            (_, Some(key)) => key.reference_mode,
+            (_, Some(key)) => key.secret_reference_mode,
         };
         Self {
             value_type: values,
@@ -276,7 +276,7 @@ impl SecretExpander<'_> {
             }
             return;
         };
-        if setting.reference_mode == SecretReferenceMode::Forwarded && self.is_literal_text(text) {
+        if setting.reference_mode == SecretReferenceMode::ForwardedUpstream && self.is_literal_text(text) {
             let warning = self.diagnostic(
                 &node.origin,
                 "`${…}` is sent literally, because the variable is not set",
@@ -297,7 +297,7 @@ impl SecretExpander<'_> {
             Err(BadValue { problem, .. }) if (self.is_unused_setting)(&self.path) => {
                 let warning = self.diagnostic(&node.origin, format!("not validated: {problem}"), "");
                 self.warnings.push(warning);
-                node.value = Value::Scalar(placeholder(form, text).into());
+                node.value = Value::Scalar(secret_placeholder(form, text).into());
             }
             Err(BadValue { problem, remedy }) => {
                 let error = self.diagnostic(&node.origin, problem, remedy);
@@ -316,7 +316,7 @@ impl SecretExpander<'_> {
             .unwrap_or_default()
             .to_ascii_lowercase();
         let is_unset = |found: Captures<'_>| {
-            found.name("escape").is_none() && (self.sources.variable)(&found["bare"]).is_none()
+            found.name("escape").is_none() && (self.sources.env_lookup)(&found["bare"]).is_none()
         };
         !CREDENTIAL_NAME_PARTS.iter().any(|part| name.contains(part))
             && REFERENCE_REGEX
@@ -334,7 +334,7 @@ impl SecretExpander<'_> {
         origin: &Origin,
     ) -> Result<Value, BadValue> {
         let captures = REFERENCE_REGEX.captures(reference);
-        let secret = self.read(&captures.expect("the caller matched it"))?;
+        let secret = self.resolve_reference(&captures.expect("the caller matched it"))?;
         if matches!(form.redaction, Redaction::AfterPrefix(public) if public(&secret).len() == secret.len()) {
             return fail(
                 format!(
@@ -351,7 +351,7 @@ impl SecretExpander<'_> {
         let lines = secret.lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         let lines: Vec<_> = lines.map(|line| Node::scalar(origin.clone(), line)).collect();
-        self.reserve_bytes(lines.len() * size_of::<Node>())?;
+        self.charge_expansion_budget(lines.len() * size_of::<Node>())?;
         if lines.is_empty() {
             let problem = format!("`{}` has only comments", sanitize_for_message(reference));
             return fail(problem, "add an entry");
@@ -378,13 +378,13 @@ impl SecretExpander<'_> {
             expanded.push_str(&hidden[done..span.start]);
             match found.name("escape") {
                 Some(_) => expanded.push_str(&found[0][1..]),
-                None => expanded.push_str(&self.read(&found)?),
+                None => expanded.push_str(&self.resolve_reference(&found)?),
             }
             done = span.end;
         }
         expanded.push_str(&hidden[done..]);
         // Forwarded values have variables of their own, such as `$(claims.sub)`.
-        has_other_syntax |= references != SecretReferenceMode::Forwarded
+        has_other_syntax |= references != SecretReferenceMode::ForwardedUpstream
             && done == 0
             && PLACEHOLDER_REGEX.is_match(hidden.trim_start_matches('='));
         if has_other_syntax || SHELL_VARIABLE_REGEX.is_match(&hidden[done..]) {
@@ -398,8 +398,8 @@ impl SecretExpander<'_> {
         Ok(Value::Scalar(expanded.into()))
     }
 
-    fn read(&mut self, reference: &Captures<'_>) -> Result<Arc<str>, BadValue> {
-        self.reserve_bytes(0)?;
+    fn resolve_reference(&mut self, reference: &Captures<'_>) -> Result<Arc<str>, BadValue> {
+        self.charge_expansion_budget(0)?;
         let file = reference.name("file").map(|path| Path::new(path.as_str()));
         let variable = reference.name("bare").or(reference.name("variable"));
         let secret = self.cache.entry(reference[0].to_owned()).or_insert_with(|| {
@@ -414,11 +414,11 @@ impl SecretExpander<'_> {
         });
         let remedy = variable.map_or("", |_| "set it, or write `$${` for a literal `${`");
         let secret = secret.clone().or_else(|problem| fail(problem, remedy))?;
-        self.reserve_bytes(secret.len())?;
+        self.charge_expansion_budget(secret.len())?;
         Ok(secret)
     }
 
-    fn reserve_bytes(&mut self, bytes: usize) -> Result<(), BadValue> {
+    fn charge_expansion_budget(&mut self, bytes: usize) -> Result<(), BadValue> {
         self.expanded_bytes = self.expanded_bytes.saturating_add(bytes);
         if self.expanded_bytes > EXPANDED_BYTES_MAX {
             let problem = "the expanded secrets exceed 64 MiB";

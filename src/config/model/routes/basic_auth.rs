@@ -17,7 +17,7 @@ pub struct BasicAuth {
 }
 
 impl BasicAuth {
-    /// Returns the users in the order of their names. Routes that inherit them from `all_routes` return the same slice.
+    /// Returns the users in the order of their names. Routes that inherit them from `read_route_defaults` return the same slice.
     pub(crate) fn users(&self) -> &[HtpasswdUser] {
         &self.users
     }

@@ -10,15 +10,15 @@ use crate::text::scalars::{BadValue, invalid};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LlmConfig {
     /// Whether Weir requests token usage in streamed chat responses.
-    pub include_usage: bool,
+    pub requests_stream_usage: bool,
     /// The upstream of each allowed model name or pattern. Empty if all models are allowed.
-    pub models: BTreeMap<String, String>,
+    pub upstreams_by_model: BTreeMap<String, String>,
 }
 
 impl LlmConfig {
     pub(crate) fn to_json(&self) -> Value {
-        let models = Some(&self.models).filter(|models| !models.is_empty());
-        json!({"include_usage": self.include_usage, "models": models})
+        let models = Some(&self.upstreams_by_model).filter(|models| !models.is_empty());
+        json!({"include_usage": self.requests_stream_usage, "models": models})
     }
 }
 

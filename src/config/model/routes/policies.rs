@@ -1,4 +1,4 @@
-//! The policies that a route can set, or inherit from `all_routes`.
+//! The policies that a route can set, or inherit from `read_route_defaults`.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -157,8 +157,8 @@ impl CorsConfig {
                 Origins::These(origins) => origins.iter().map(origin).collect::<Value>(),
             },
             "methods": self.methods.iter().map(Method::as_str).collect::<Value>(),
-            "headers": self.headers.as_deref().map(names),
-            "exposed_headers": names(&self.exposed_headers),
+            "headers": self.headers.as_deref().map(header_names_to_json),
+            "exposed_headers": header_names_to_json(&self.exposed_headers),
             "credentials": self.credentials,
             "max_age": self.max_age.map(text),
             "private_network": self.private_network,
@@ -188,7 +188,7 @@ impl CorrelationId {
     }
 }
 
-fn names(names: &[HeaderName]) -> Value {
+fn header_names_to_json(names: &[HeaderName]) -> Value {
     names.iter().map(HeaderName::as_str).collect()
 }
 

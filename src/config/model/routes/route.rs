@@ -288,7 +288,7 @@ impl Forward {
     pub fn claim_headers(&self) -> impl Iterator<Item = &HeaderName> {
         let has_claims = |value: &HeaderValue| {
             let template = value.to_str().ok().and_then(|text| Template::parse(text).ok()?);
-            template.is_some_and(|template| template.has_claims)
+            template.is_some_and(|template| template.uses_jwt_claims)
         };
         [&self.headers, &self.own_headers]
             .into_iter()

@@ -21,7 +21,7 @@ const EXPRESSION_START: &str = "$(";
 pub struct Template {
     parts: Vec<TemplatePart>,
     /// Whether an expression reads a JWT claim.
-    pub(crate) has_claims: bool,
+    pub(crate) uses_jwt_claims: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,16 +46,16 @@ pub trait TemplateContext {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum VariableSource {
     Headers,
-    Parameters,
-    Captures,
+    QueryParameters,
+    PathCaptures,
     Claims,
 }
 
 const VARIABLE_SOURCES: [(&str, VariableSource); 4] = [
     ("claims", VariableSource::Claims),
     ("headers", VariableSource::Headers),
-    ("query_params", VariableSource::Parameters),
-    ("uri_captures", VariableSource::Captures),
+    ("query_params", VariableSource::QueryParameters),
+    ("uri_captures", VariableSource::PathCaptures),
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,7 +97,7 @@ impl Template {
                 rest: after,
                 depth: 0,
                 operands_left: OPERANDS_MAX,
-                has_claims: false,
+                uses_jwt_claims: false,
             };
             match parser.parse_or().filter(|_| parser.consume_token(")")) {
                 Some(expression) => {
@@ -105,7 +105,7 @@ impl Template {
                         parts.push(TemplatePart::Text(std::mem::take(&mut plain)));
                     }
                     parts.push(TemplatePart::Expression(expression));
-                    has_claims |= parser.has_claims;
+                    has_claims |= parser.uses_jwt_claims;
                     rest = parser.rest;
                 }
                 None if VARIABLE_SOURCES
@@ -128,7 +128,10 @@ impl Template {
         if !plain.is_empty() {
             parts.push(TemplatePart::Text(plain));
         }
-        Ok(Some(Self { parts, has_claims }))
+        Ok(Some(Self {
+            parts,
+            uses_jwt_claims: has_claims,
+        }))
     }
 
     /// Returns a template that evaluates to the literal `text` for every request.
@@ -184,8 +187,8 @@ impl Expression {
             Self::Variable(namespace, name) => {
                 let found = match namespace {
                     VariableSource::Headers => request.header(name),
-                    VariableSource::Parameters => request.parameter(name),
-                    VariableSource::Captures => request.capture(name),
+                    VariableSource::QueryParameters => request.parameter(name),
+                    VariableSource::PathCaptures => request.capture(name),
                     VariableSource::Claims => request.claim(name),
                 };
                 found.map_or(Value::Nil, Value::Text)
@@ -205,7 +208,7 @@ impl Expression {
                 _ => Value::Nil,
             },
             Self::Slice(operand, first, last) => match operand.evaluate(request) {
-                Value::Text(text) => Value::Text(slice(&text, *first, *last).to_vec().into()),
+                Value::Text(text) => Value::Text(substring_inclusive(&text, *first, *last).to_vec().into()),
                 other => other,
             },
             Self::Lower(operand) => changed(operand, <[u8]>::to_ascii_lowercase),
@@ -229,7 +232,7 @@ fn through_closing_paren(text: &str) -> &str {
 }
 
 /// Returns a substring, like Lua's `string.sub`.
-fn slice(text: &[u8], first: i32, last: i32) -> &[u8] {
+fn substring_inclusive(text: &[u8], first: i32, last: i32) -> &[u8] {
     let length = i64::try_from(text.len()).unwrap_or(i64::MAX);
     let from_start = |index: i32| {
         let index = i64::from(index);
@@ -245,7 +248,7 @@ struct Parser<'t> {
     rest: &'t str,
     depth: usize,
     operands_left: usize,
-    has_claims: bool,
+    uses_jwt_claims: bool,
 }
 
 impl<'t> Parser<'t> {
@@ -339,9 +342,9 @@ impl<'t> Parser<'t> {
         // Lua names cannot contain dashes, so Kong accepts underscores instead.
         let key = match namespace {
             VariableSource::Headers => key.to_ascii_lowercase().replace('_', "-"),
-            VariableSource::Parameters | VariableSource::Captures | VariableSource::Claims => key,
+            VariableSource::QueryParameters | VariableSource::PathCaptures | VariableSource::Claims => key,
         };
-        self.has_claims |= *namespace == VariableSource::Claims;
+        self.uses_jwt_claims |= *namespace == VariableSource::Claims;
         (!key.is_empty()).then_some(Expression::Variable(*namespace, key))
     }
 
@@ -431,9 +434,9 @@ impl<'t> Parser<'t> {
 mod tests {
     use super::*;
 
-    struct Request;
+    struct FakeRequest;
 
-    impl TemplateContext for Request {
+    impl TemplateContext for FakeRequest {
         fn header(&self, name: &str) -> Option<Cow<'_, [u8]>> {
             let value = match name {
                 "authorization" => "Bearer sb_1",
@@ -456,9 +459,9 @@ mod tests {
         }
     }
 
-    fn evaluated(text: &str) -> Option<String> {
+    fn render_template(text: &str) -> Option<String> {
         let template = Template::parse(text).expect("its words are known")?;
-        Some(String::from_utf8(template.work_out(&Request)).expect("all of it is text"))
+        Some(String::from_utf8(template.work_out(&FakeRequest)).expect("all of it is text"))
     }
 
     #[test]
@@ -488,17 +491,17 @@ mod tests {
             ("$(not headers.absent and 'none')", "none"),
             ("$(claims.sub)$(claims['realm/x'])", "u1"),
         ] {
-            assert_eq!(evaluated(text).as_deref(), Some(expected), "{text}");
+            assert_eq!(render_template(text).as_deref(), Some(expected), "{text}");
         }
     }
 
     #[test]
     fn texts_without_such_parts_stay_as_they_are() {
         for text in ["", "plain", "$5", "$(date)", "a$(", "$(os.time())"] {
-            assert_eq!(evaluated(text), None, "{text}");
+            assert_eq!(render_template(text), None, "{text}");
         }
         assert_eq!(
-            evaluated("$(date) $(headers.x_api_key)").as_deref(),
+            render_template("$(date) $(headers.x_api_key)").as_deref(),
             Some("$(date) k1")
         );
     }
@@ -526,7 +529,7 @@ mod tests {
     fn a_chain_of_operators_has_a_bounded_length() {
         for link in ["..headers.a", " or headers.a", " and headers.a", ":lower()"] {
             let chain = |links| format!("$(headers.a{})", link.repeat(links));
-            assert!(evaluated(&chain(OPERANDS_MAX - 1)).is_some(), "{link}");
+            assert!(render_template(&chain(OPERANDS_MAX - 1)).is_some(), "{link}");
             assert!(Template::parse(&chain(OPERANDS_MAX)).is_err(), "{link}");
         }
     }
@@ -542,8 +545,12 @@ mod tests {
             (-9, 1, "a"),
             (4, 9, ""),
         ] {
-            assert_eq!(slice(b"abc", first, last), expected.as_bytes(), "{first}, {last}");
+            assert_eq!(
+                substring_inclusive(b"abc", first, last),
+                expected.as_bytes(),
+                "{first}, {last}"
+            );
         }
-        assert_eq!(slice(b"", 1, -1), b"");
+        assert_eq!(substring_inclusive(b"", 1, -1), b"");
     }
 }

@@ -51,7 +51,7 @@ impl UserAgents {
         let agent = agent.get(..AGENT_BYTES_MAX).unwrap_or(agent);
         let matches =
             |patterns: &[AgentPattern]| patterns.iter().any(|pattern| pattern.pattern.matches(agent));
-        matches(&self.allow) || !(matches(&self.deny) || (self.deny_robots && ROBOTS.is_match(agent)))
+        matches(&self.allow) || !(matches(&self.deny) || (self.deny_robots && ROBOT_REGEX.is_match(agent)))
     }
 
     pub(crate) fn to_json(&self) -> Value {
@@ -138,7 +138,7 @@ const ROBOT_NAMES: [&str; 64] = [
 ];
 
 /// HTTP libraries and clients of object stores.
-const LIBRARY_NAMES: [&str; 17] = [
+const HTTP_LIBRARY_NAMES: [&str; 17] = [
     "Apache-HttpClient",
     "Google-HTTP-Java-Client",
     "Go-http-client",
@@ -158,11 +158,11 @@ const LIBRARY_NAMES: [&str; 17] = [
     "unirest-",
 ];
 
-static ROBOTS: LazyLock<Regex> = LazyLock::new(|| {
+static ROBOT_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     let all = [ROBOT_KEYWORDS]
         .into_iter()
         .chain(ROBOT_NAMES)
-        .chain(LIBRARY_NAMES);
+        .chain(HTTP_LIBRARY_NAMES);
     let pattern = all.collect::<Vec<_>>().join("|");
     let built = RegexBuilder::new(&pattern)
         .unicode(false)

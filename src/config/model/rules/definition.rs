@@ -26,13 +26,13 @@ pub struct RuleDefinition {
     /// For a tier, the `for` selectors of its parent rule.
     pub within: Vec<RuleSelector>,
     /// The selectors of the requests that are exempt from the rule.
-    pub exempt: Vec<RuleSelector>,
+    pub exempt_selectors: Vec<RuleSelector>,
     /// The selectors of the requests that the rule always rejects.
-    pub deny: Vec<RuleSelector>,
+    pub deny_selectors: Vec<RuleSelector>,
     /// The cost of a request by route name (`hits.by_route`).
-    pub hits_by_route: BTreeMap<String, Hits>,
+    pub cost_by_route: BTreeMap<String, Hits>,
     /// The cost of LLM token usage (`hits.usage` and `hits.prices`).
-    pub token_cost: Option<Arc<TokenCost>>,
+    pub llm_token_cost: Option<Arc<TokenCost>>,
     /// Whether hits are counted provisionally until the response arrives (`hits.hold`).
     pub holds_hits: bool,
     /// Whether usage reports are kept for the rule (`report`).
@@ -40,24 +40,30 @@ pub struct RuleDefinition {
     /// The period of usage reports, if set with `report: PERIOD`.
     pub report_period: Option<Period>,
     /// Whether a tier uses the counters of its parent rule (`counters: shared`).
-    pub shares_counters: bool,
+    pub uses_parent_counters: bool,
 }
 
 /// Uses the defaults for the settings that [`Rule`] lacks.
 impl From<Rule> for RuleDefinition {
     fn from(rule: Rule) -> Self {
-        let list = |selectors: &[Selector]| selectors.iter().cloned().map(RuleSelector::Basic).collect();
+        let list = |selectors: &[Selector]| {
+            selectors
+                .iter()
+                .cloned()
+                .map(RuleSelector::RequestAttribute)
+                .collect()
+        };
         Self {
             only: list(&rule.only),
             within: list(&rule.within),
-            exempt: list(&rule.exempt),
-            deny: list(&rule.deny),
-            hits_by_route: BTreeMap::new(),
-            token_cost: None,
+            exempt_selectors: list(&rule.exempt),
+            deny_selectors: list(&rule.deny),
+            cost_by_route: BTreeMap::new(),
+            llm_token_cost: None,
             holds_hits: true,
             reports_usage: false,
             report_period: None,
-            shares_counters: false,
+            uses_parent_counters: false,
             rule,
         }
     }
@@ -80,22 +86,27 @@ impl DerefMut for RuleDefinition {
 impl RuleDefinition {
     /// Returns the selectors of all four lists.
     pub fn selectors(&self) -> impl Iterator<Item = &RuleSelector> {
-        [&self.only, &self.within, &self.exempt, &self.deny]
-            .into_iter()
-            .flatten()
+        [
+            &self.only,
+            &self.within,
+            &self.exempt_selectors,
+            &self.deny_selectors,
+        ]
+        .into_iter()
+        .flatten()
     }
 
     /// Returns whether the rate limit key or a selector depends on the model of an LLM request.
     #[must_use]
     pub fn reads_model(&self) -> bool {
-        self.count_by.key_parts().contains(&KeyPart::Model)
-            || self.selectors().any(|it| matches!(it, RuleSelector::Model(_)))
+        self.count_by.key_parts().contains(&KeyPart::LlmModel)
+            || self.selectors().any(|it| matches!(it, RuleSelector::LlmModel(_)))
     }
 
     /// Returns whether the rule's hits are millionths of a dollar.
     #[must_use]
     pub fn counts_money(&self) -> bool {
-        self.token_cost.as_deref().is_some_and(TokenCost::is_money)
+        self.llm_token_cost.as_deref().is_some_and(TokenCost::is_money)
     }
 
     /// Returns the selector lists that the rule declares in the file, with their keys. A tier declares only `for` and inherits
@@ -103,8 +114,8 @@ impl RuleDefinition {
     pub(crate) fn declared_selector_lists(&self) -> impl Iterator<Item = (&'static str, &Vec<RuleSelector>)> {
         let lists = [
             ("for", &self.only),
-            ("exempt", &self.exempt),
-            ("deny", &self.deny),
+            ("exempt", &self.exempt_selectors),
+            ("deny", &self.deny_selectors),
         ];
         lists
             .into_iter()

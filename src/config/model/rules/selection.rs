@@ -1,13 +1,13 @@
 //! Selects the rules that count a request. Does no I/O.
 //!
-//! [`select`] implements the precedence of denylists, exemptions, tiers and `one_of`. The proxy calls it with compiled lists
+//! [`for_each_applicable_rule`] implements the precedence of denylists, exemptions, tiers and `one_of`. The proxy calls it with compiled lists
 //! and a complete request. [`Config::select`] calls it when only some attributes of the client are known.
 
 use std::collections::HashSet;
 use std::net::IpAddr;
 
 use weir_auth::Consumer;
-use weir_rules::{CountBy, MissingPolicy, RuleScope, Selector, parent_rule_name};
+use weir_rules::{CountBy, MissingKeyPolicy, RuleScope, Selector, parent_rule_name};
 
 use super::definition::RuleDefinition;
 use super::selector::RuleSelector;
@@ -57,7 +57,7 @@ impl RuleMatch {
     }
 }
 
-/// The properties of a rule that [`select`] needs, independent of how the caller represents rules.
+/// The properties of a rule that [`for_each_applicable_rule`] needs, independent of how the caller represents rules.
 pub trait SelectableRule {
     /// Returns whether the rule is in shadow mode, in which it rejects no request.
     fn is_shadow(&self) -> bool;
@@ -89,7 +89,7 @@ pub enum DenyReason {
 /// # Errors
 /// Returns the reason for a rejection and the rejecting rule, which is `None` for `limits.deny`.
 #[inline]
-pub fn select<'r, R: SelectableRule, K>(
+pub fn for_each_applicable_rule<'r, R: SelectableRule, K>(
     everywhere: RuleMatch,
     rules: &'r [R],
     matches: impl Fn(&R) -> RuleMatch,
@@ -147,18 +147,18 @@ impl SelectableRule for &RuleDefinition {
 
 /// The known attributes of a client.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct KnownClient<'f> {
+pub struct ClientAttributes<'f> {
     /// The client's IP address, if known.
     pub address: Option<IpAddr>,
     /// The client's consumer, if known.
     pub consumer: Option<&'f Consumer>,
 }
 
-impl KnownClient<'_> {
+impl ClientAttributes<'_> {
     /// Returns whether `selector` matches the client, or `None` if that depends on an unknown attribute.
     #[must_use]
     pub fn matches(&self, selector: &RuleSelector) -> Option<bool> {
-        match selector.as_basic()? {
+        match selector.as_request_attribute()? {
             who @ (Selector::Network(_) | Selector::Private) => {
                 let address = self.address?.to_canonical();
                 Some(who.networks().any(|network| network.contains(&address)))
@@ -182,7 +182,7 @@ pub struct RuleSelection<'c> {
 
 impl Config {
     /// Returns which tiers of the rule `family` can count a client, and whether it is denied. `has` evaluates one selector,
-    /// like [`KnownClient::matches`].
+    /// like [`ClientAttributes::matches`].
     #[must_use]
     pub fn select(&self, family: &str, has: impl Fn(&RuleSelector) -> Option<bool>) -> RuleSelection<'_> {
         let any = |list: &[RuleSelector]| {
@@ -202,17 +202,17 @@ impl Config {
         let matches = |rule: &RuleDefinition, deny: &[RuleSelector]| {
             let lists = [&*rule.only, &*rule.within];
             let only = lists.into_iter().filter(|list| !list.is_empty());
-            match RuleMatch::evaluate(only, &*rule.exempt, deny, any) {
+            match RuleMatch::evaluate(only, &*rule.exempt_selectors, deny, any) {
                 found if is_own(rule) || own.is_some_and(|own| covers_scope_of(rule, own)) => found,
                 _ => RuleMatch::NotSelected,
             }
         };
-        let is_client = |who: &Selector| has(&RuleSelector::Basic(who.clone())) == Some(true);
+        let is_client = |who: &Selector| has(&RuleSelector::RequestAttribute(who.clone())) == Some(true);
         let is_listed = |named: &[Selector]| Some(named.iter().any(is_client));
         let everywhere =
             |deny: &[Selector]| RuleMatch::evaluate([].into_iter(), &*self.limits.exempt, deny, is_listed);
         let (key, mut tiers) = (|_: &&RuleDefinition| Ok(()), Vec::new());
-        let _ = select(
+        let _ = for_each_applicable_rule(
             everywhere(&[]),
             &alternatives,
             |rule| matches(rule, &[]),
@@ -221,10 +221,10 @@ impl Config {
         );
         tiers.retain(|rule| is_own(rule));
         let selector_lists = everywhere(&self.limits.deny);
-        let rejection = select(
+        let rejection = for_each_applicable_rule(
             selector_lists,
             &alternatives,
-            |rule| matches(rule, &rule.deny),
+            |rule| matches(rule, &rule.deny_selectors),
             key,
             |_, _| {},
         )
@@ -247,7 +247,7 @@ pub(crate) fn covers_scope_of(earlier: &RuleDefinition, later: &RuleDefinition) 
         }
         (earlier, later) => earlier == later,
     };
-    let may_pass = (earlier.missing == MissingPolicy::Skip && earlier.count_by.may_be_missing())
+    let may_pass = (earlier.missing == MissingKeyPolicy::Skip && earlier.count_by.may_be_missing())
         || earlier.count_by.parts().contains(&CountBy::Upstream);
     in_scope && !may_pass
 }
@@ -275,7 +275,7 @@ mod tests {
             let blank = config.limits.rules.remove(0);
             for (at, selector_lists) in selector_lists.chunks(3).enumerate() {
                 let list = |at: usize| selector_lists[at].iter().map(|it| it.parse().unwrap()).collect();
-                let mut rule = RuleDefinition { only: list(0), exempt: list(1), deny: list(2), ..blank.clone() };
+                let mut rule = RuleDefinition { only: list(0), exempt_selectors: list(1), deny_selectors: list(2), ..blank.clone() };
                 (rule.name, rule.one_of) = (at.to_string(), Some("plan".to_owned()));
                 config.limits.rules.push(rule);
             }

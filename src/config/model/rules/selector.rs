@@ -11,7 +11,7 @@ use crate::model::routes::llm::check_model_pattern;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RuleSelector {
     /// An address, consumer, group, header or path.
-    Basic(Selector),
+    RequestAttribute(Selector),
     /// Matches if the JWT claim `name` equals `value`, or is a list that contains it.
     Claim {
         /// The claim name. Dots select nested claims.
@@ -22,15 +22,15 @@ pub enum RuleSelector {
     /// Matches a client certificate with this name.
     ClientCert(String),
     /// Matches LLM requests for a model with this lowercase name or pattern.
-    Model(String),
+    LlmModel(String),
 }
 
 impl RuleSelector {
     /// Returns the selector as the public [`Selector`] type, if that can express it.
     #[must_use]
-    pub fn as_basic(&self) -> Option<&Selector> {
+    pub fn as_request_attribute(&self) -> Option<&Selector> {
         match self {
-            Self::Basic(basic) => Some(basic),
+            Self::RequestAttribute(basic) => Some(basic),
             _ => None,
         }
     }
@@ -38,16 +38,16 @@ impl RuleSelector {
     /// Returns whether the public [`Selector`] type cannot express this selector.
     #[must_use]
     pub fn is_extended(&self) -> bool {
-        self.as_basic().is_none()
+        self.as_request_attribute().is_none()
     }
 
     /// Returns whether this selector matches every request that `other` matches.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
-        if let (Self::Model(own), Self::Model(other)) = (self, other) {
+        if let (Self::LlmModel(own), Self::LlmModel(other)) = (self, other) {
             return is_model_match(own, other);
         }
-        let named = self.as_basic().zip(other.as_basic());
+        let named = self.as_request_attribute().zip(other.as_request_attribute());
         named.map_or_else(|| self == other, |(own, other)| own.covers(other))
     }
 }
@@ -68,10 +68,10 @@ impl FromStr for RuleSelector {
             Some(("client_cert", "")) => Err(invalid("client_cert:NAME")),
             Some(("client_cert", name)) => Ok(Self::ClientCert(name.to_owned())),
             Some(("model", name)) => match check_model_pattern(name) {
-                Ok(()) => Ok(Self::Model(name.to_ascii_lowercase())),
+                Ok(()) => Ok(Self::LlmModel(name.to_ascii_lowercase())),
                 Err(_) => Err(invalid("model:NAME` or `model:PREFIX*")),
             },
-            _ => text.parse().map(Self::Basic),
+            _ => text.parse().map(Self::RequestAttribute),
         }
     }
 }
@@ -79,10 +79,10 @@ impl FromStr for RuleSelector {
 impl fmt::Display for RuleSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Basic(basic) => write!(f, "{basic}"),
+            Self::RequestAttribute(basic) => write!(f, "{basic}"),
             Self::Claim { name, value } => write!(f, "claim:{name}={value}"),
             Self::ClientCert(name) => write!(f, "client_cert:{name}"),
-            Self::Model(name) => write!(f, "model:{name}"),
+            Self::LlmModel(name) => write!(f, "model:{name}"),
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{errors_at, full_config, keys, set_at_path};
+use super::{all_keys, errors_at, full_config, set_at_path};
 use crate::Config;
 use crate::load::layer::Layer;
 use crate::model::surroundings::HostInfo;
@@ -43,7 +43,7 @@ const DENYLIST_SETTINGS: &[&str] = &[
 ];
 
 /// Settings, and prefixes of settings, that do not decide who has access.
-const NON_ACCESS_SETTINGS: &[&str] = &[
+const NON_ACCESS_CONTROL_SETTINGS: &[&str] = &[
     "listen[].tls.certificates[].hosts",
     "cluster.seeds",
     "cluster.dns",
@@ -121,13 +121,13 @@ fn warns_at(document: &Value, key_path: &str) -> bool {
 #[test]
 fn no_empty_value_removes_a_restriction() {
     let (mut open, mut rejected) = (Vec::new(), 0);
-    for (path, key) in keys().filter(|(path, _)| !is_listed(&[NON_ACCESS_SETTINGS], path)) {
+    for (path, key) in all_keys().filter(|(path, _)| !is_listed(&[NON_ACCESS_CONTROL_SETTINGS], path)) {
         for value in empty_values(key) {
             let mut document = full_config();
             document["kubernetes"] = json!({"enabled": true});
             let place = set_at_path(&mut document, &path, value.clone());
             let is_explicit = value == json!([]) || value == json!({});
-            let has_errors = || super::read(&document).is_err();
+            let has_errors = || super::parse_config(&document).is_err();
             // Other errors count only for lists of sections, whose empty items lack required keys.
             let is_rejected = !errors_at(&document, &place).is_empty()
                 || (matches!(key.value_type, ValueType::ObjectList(_))
@@ -159,11 +159,11 @@ fn no_empty_value_removes_a_restriction() {
 
 #[test]
 fn the_classification_names_existing_settings_and_no_allowlist() {
-    let all: Vec<_> = keys().collect();
+    let all: Vec<_> = all_keys().collect();
     for listed in [
         ALLOWLIST_SETTINGS,
         DENYLIST_SETTINGS,
-        NON_ACCESS_SETTINGS,
+        NON_ACCESS_CONTROL_SETTINGS,
         SETTINGS_PRINTED_EMPTY,
         FAIL_CLOSED_PATTERN_SETTINGS,
     ]
@@ -198,7 +198,7 @@ fn the_restrictions_of_all_routes_cannot_be_lifted_by_an_empty_value() {
             json!({"allow": ["10.0.0.0/8"]}),
         );
         let place = set_at_path(&mut document, path, value);
-        let errors = super::read(&document).unwrap_err().to_string();
+        let errors = super::parse_config(&document).unwrap_err().to_string();
         assert!(errors.contains(&place), "{errors}");
     }
 }
@@ -212,9 +212,9 @@ fn an_empty_denylist_that_replaces_no_restriction_is_a_warning() {
             let path = format!("{parent}.ip_restriction");
             let place = set_at_path(&mut document, &path, json!({"deny": deny, "status": 404}));
             assert!(warns_at(&document, &format!("{place}.deny")), "{place}: {deny}");
-            let config = super::read(&document).unwrap();
+            let config = super::parse_config(&document).unwrap();
             set_at_path(&mut document, &path, json!("off"));
-            assert_eq!(config, super::read(&document).unwrap());
+            assert_eq!(config, super::parse_config(&document).unwrap());
         }
     }
 }
@@ -231,7 +231,7 @@ fn a_section_that_protects_a_route_stays_closed_when_it_is_empty() {
         for parent in ["routes[]", "all_routes"] {
             let mut document = full_config();
             let place = set_at_path(&mut document, &format!("{parent}.{section}"), json!({}));
-            match super::read(&document) {
+            match super::parse_config(&document) {
                 Ok(config) => assert!(section == "auth" && config.routes[0].auth.is_some(), "{place}"),
                 Err(errors) => assert!(errors.to_string().contains(&place), "{errors}"),
             }
@@ -246,7 +246,7 @@ fn an_empty_allowlist_is_valid_only_in_the_printed_form_of_a_denylist() {
         let place = set_at_path(&mut document, "routes[].ip_restriction", restriction.clone());
         (document, place)
     };
-    let config = super::read(&with(&json!({"deny": ["192.0.2.0/24"]})).0).unwrap();
+    let config = super::parse_config(&with(&json!({"deny": ["192.0.2.0/24"]})).0).unwrap();
     let json = config.to_json();
     let mut restrictions = json["routes"]
         .as_array()
@@ -258,7 +258,7 @@ fn an_empty_allowlist_is_valid_only_in_the_printed_form_of_a_denylist() {
         .unwrap();
     assert_eq!(printed["allow"], json!([]));
     let (document, place) = with(printed);
-    assert_eq!(super::read(&document).unwrap(), config);
+    assert_eq!(super::parse_config(&document).unwrap(), config);
     assert!(warns_at(&document, &format!("{place}.allow")));
     let changed = |key: &str, value: Value| {
         let mut changed = printed.clone();
@@ -270,6 +270,6 @@ fn an_empty_allowlist_is_valid_only_in_the_printed_form_of_a_denylist() {
         changed("allow", Value::Null),
         changed("deny", json!([])),
     ] {
-        super::read(&with(&restriction).0).expect_err(&restriction.to_string());
+        super::parse_config(&with(&restriction).0).expect_err(&restriction.to_string());
     }
 }

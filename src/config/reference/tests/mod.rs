@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use weir_rules::{
-    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, NoSharePolicy, OverflowPolicy,
-    SendThresholds, SyncMode,
+    FRAME_VERSION_NEWEST, GossipSendThresholds, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, NoSharePolicy,
+    OverflowPolicy, SyncMode,
 };
 
 use super::json_schema::{json_schema, yaml_value};
@@ -19,44 +19,44 @@ use crate::schema::forms::TextFormat;
 use crate::schema::setting::{IfAbsent, Key, Settings};
 use crate::schema::values::{ValueType, fraction};
 use crate::sections::root::ROOT;
-use crate::tests::examples;
+use crate::tests::read_example_files;
 
 /// A key that resembles no real key, so that the error lists all valid keys.
 const UNKNOWN_KEY: &str = "a-key-that-no-section-will-ever-have";
 
 /// Parses `text` as YAML 1.2, in which `off` is a string.
-fn yaml(text: &str) -> Value {
+fn parse_yaml(text: &str) -> Value {
     serde_saphyr::from_str_with_options(text, serde_saphyr::options! { strict_booleans: true }).unwrap()
 }
 
 /// Returns a configuration that contains every section.
 pub(super) fn full_config() -> Value {
-    yaml(include_str!("every-section.yaml"))
+    parse_yaml(include_str!("every-section.yaml"))
 }
 
-pub(super) fn read(document: &Value) -> Result<Config, ConfigErrors> {
+pub(super) fn parse_config(document: &Value) -> Result<Config, ConfigErrors> {
     Config::from_yaml("test", &document.to_string())
 }
 
 /// Returns every section once, with its path, such as `rules[]`.
-fn sections() -> Vec<(String, &'static Settings)> {
-    fn add(path: &str, section: &'static Settings, all: &mut Vec<(String, &'static Settings)>) {
+fn all_sections() -> Vec<(String, &'static Settings)> {
+    fn collect_sections(path: &str, section: &'static Settings, all: &mut Vec<(String, &'static Settings)>) {
         if all.iter().any(|(_, known)| known.name == section.name) {
             return;
         }
         all.push((path.to_owned(), section));
         for key in section.all_keys() {
             for (infix, below) in key.value_type.sections() {
-                add(&join(path, &format!("{}{infix}", key.name)), below, all);
+                collect_sections(&join_key_path(path, &format!("{}{infix}", key.name)), below, all);
             }
         }
     }
     let mut all = Vec::new();
-    add("", &ROOT, &mut all);
+    collect_sections("", &ROOT, &mut all);
     all
 }
 
-pub(super) fn join(path: &str, key: &str) -> String {
+pub(super) fn join_key_path(path: &str, key: &str) -> String {
     if path.is_empty() {
         key.to_owned()
     } else {
@@ -74,7 +74,7 @@ pub(super) fn set_at_path(document: &mut Value, path: &str, value: Value) -> Str
         let (name, is_list) = step
             .strip_suffix("[]")
             .map_or((*step, false), |name| (name, true));
-        location = join(&location, name);
+        location = join_key_path(&location, name);
         if !node.is_object() {
             *node = json!({});
         }
@@ -87,7 +87,7 @@ pub(super) fn set_at_path(document: &mut Value, path: &str, value: Value) -> Str
             let rest = &steps[index + 1..];
             let best = (0..elements.len())
                 .rev()
-                .max_by_key(|at| matching_depth(&elements[*at], rest))
+                .max_by_key(|at| existing_path_score(&elements[*at], rest))
                 .unwrap_or(0);
             location = format!("{location}[{best}]");
             node = &mut elements[best];
@@ -98,7 +98,7 @@ pub(super) fn set_at_path(document: &mut Value, path: &str, value: Value) -> Str
 }
 
 /// Scores how many of `steps` exist below `node`. A scalar scores lower than an empty mapping.
-fn matching_depth(node: &Value, steps: &[&str]) -> usize {
+fn existing_path_score(node: &Value, steps: &[&str]) -> usize {
     let Some((step, rest)) = steps.split_first() else {
         return 1;
     };
@@ -108,17 +108,17 @@ fn matching_depth(node: &Value, steps: &[&str]) -> usize {
             Some(elements) => {
                 1 + elements
                     .iter()
-                    .map(|one| matching_depth(one, rest))
+                    .map(|one| existing_path_score(one, rest))
                     .max()
                     .unwrap_or(0)
             }
-            None => 1 + matching_depth(below, rest),
+            None => 1 + existing_path_score(below, rest),
         })
 }
 
 /// Returns the errors for the key at `location` and for its list items.
 pub(super) fn errors_at(document: &Value, location: &str) -> Vec<String> {
-    let errors = read(document).err();
+    let errors = parse_config(document).err();
     let errors = errors.iter().flat_map(|errors| errors.as_slice());
     let concerned = errors.filter(|error| {
         let below = error.key.strip_prefix(location);
@@ -132,7 +132,7 @@ pub(super) fn errors_at(document: &Value, location: &str) -> Vec<String> {
 /// Returns the keys that the reader of the section at `path` accepts, taken from its error for an unknown key.
 fn accepted_keys(path: &str) -> BTreeSet<String> {
     let mut document = full_config();
-    let location = set_at_path(&mut document, &join(path, UNKNOWN_KEY), json!("x"));
+    let location = set_at_path(&mut document, &join_key_path(path, UNKNOWN_KEY), json!("x"));
     let errors = errors_at(&document, &location).concat();
     let (_, keys) = errors.split_once("valid keys are ").unwrap_or_else(|| {
         panic!("no reader opens `{path}`, which src/config/sections has as a section: {errors:?}")
@@ -143,21 +143,21 @@ fn accepted_keys(path: &str) -> BTreeSet<String> {
 #[test]
 fn the_reference_has_the_keys_that_the_readers_ask_for() {
     let mut differences = Vec::new();
-    for (path, section) in sections() {
+    for (path, section) in all_sections() {
         let read = accepted_keys(&path);
         let described: BTreeSet<_> = section.all_keys().map(|key| key.name.to_owned()).collect();
         for key in read.difference(&described) {
             differences.push(format!(
                 "`{}` is read and has no reference: add `key(\"{key}\", …)` to the section `{}` in \
                  src/config/sections, then run scripts/reference",
-                join(&path, key),
+                join_key_path(&path, key),
                 section.name
             ));
         }
         for key in described.difference(&read) {
             differences.push(format!(
                 "no reader asks for `{}`: remove it from the section `{}` in src/config/sections",
-                join(&path, key),
+                join_key_path(&path, key),
                 section.name
             ));
         }
@@ -166,18 +166,18 @@ fn the_reference_has_the_keys_that_the_readers_ask_for() {
 }
 
 /// Returns every key of every section, with its path.
-pub(super) fn keys() -> impl Iterator<Item = (String, &'static Key)> {
-    let sections = sections().into_iter();
+pub(super) fn all_keys() -> impl Iterator<Item = (String, &'static Key)> {
+    let sections = all_sections().into_iter();
     let keys = sections.flat_map(|(path, section)| {
         let keys = section.all_keys();
-        keys.map(move |key| (join(&path, key.name), key))
+        keys.map(move |key| (join_key_path(&path, key.name), key))
     });
     keys.filter(|(_, key)| key.is_allowed_in_file)
 }
 
 #[test]
 fn a_default_that_is_written_changes_nothing() {
-    for (path, key) in keys() {
+    for (path, key) in all_keys() {
         let IfAbsent::Default(default) = key.if_absent else {
             continue;
         };
@@ -186,7 +186,7 @@ fn a_default_that_is_written_changes_nothing() {
         // Written as `null`, a key is an error; a parent that was made on the way has to be in both.
         set_at_path(&mut without, &path, Value::Null);
         remove_nulls(&mut without);
-        let (with, without) = (read(&with), read(&without));
+        let (with, without) = (parse_config(&with), parse_config(&without));
         let with = with.unwrap_or_else(|errors| panic!("`{path}: {default}`: {errors}"));
         let without = without.unwrap_or_else(|errors| panic!("without `{path}`: {errors}"));
         assert!(with == without, "`{path}` is not `{default}` by default");
@@ -200,8 +200,8 @@ fn every_setting_that_stands_once_is_shown_in_the_configuration() {
         let hidden = keys.flat_map(|key| match key.value_type {
             // Shown with each route.
             _ if key.name == "all_routes" => Vec::new(),
-            ValueType::Object(below) => hidden(below, &join(path, key.name)),
-            _ => vec![join(path, key.name)],
+            ValueType::Object(below) => hidden(below, &join_key_path(path, key.name)),
+            _ => vec![join_key_path(path, key.name)],
         });
         hidden.collect()
     }
@@ -214,8 +214,8 @@ fn every_setting_that_stands_once_is_shown_in_the_configuration() {
 
 #[test]
 fn the_core_starts_from_the_same_defaults() {
-    let config = read(&full_config()).unwrap();
-    assert_eq!(config.sync.significance, SendThresholds::default());
+    let config = parse_config(&full_config()).unwrap();
+    assert_eq!(config.sync.significance, GossipSendThresholds::default());
     assert_eq!(config.sync.mode, SyncMode::default());
     assert_eq!(config.sync.frame_version, FRAME_VERSION_NEWEST);
     assert_eq!(config.limits.headers, HeaderSettings::default());
@@ -238,13 +238,13 @@ fn remove_nulls(value: &mut Value) {
 
 /// Sample values of a setting: valid ones, invalid ones, and out-of-range ones that only the readers reject.
 #[derive(Default)]
-struct Samples {
+struct SampleValues {
     valid: Vec<Value>,
     invalid: Vec<Value>,
     out_of_range: Vec<Value>,
 }
 
-impl Samples {
+impl SampleValues {
     fn new(values: &ValueType) -> Self {
         let mut samples = Self::default();
         match values {
@@ -333,8 +333,8 @@ fn durations_outside(low: &str, high: &str) -> Vec<Value> {
 #[test]
 fn different_values_of_a_setting_give_different_configurations() {
     let mut ignored = Vec::new();
-    for (path, key) in keys().filter(|(_, key)| !matches!(key.value_type, ValueType::Ignored)) {
-        let mut values = Samples::new(&key.value_type).valid;
+    for (path, key) in all_keys().filter(|(_, key)| !matches!(key.value_type, ValueType::Ignored)) {
+        let mut values = SampleValues::new(&key.value_type).valid;
         // `off` and `false`, or a value and a list of it, are the same.
         let mut seen = BTreeSet::new();
         values.retain(|value| {
@@ -348,7 +348,7 @@ fn different_values_of_a_setting_give_different_configurations() {
         let mut configs = values.into_iter().filter_map(|value| {
             let mut document = full_config();
             set_at_path(&mut document, &path, value);
-            read(&document).ok()
+            parse_config(&document).ok()
         });
         let (Some(first), Some(second)) = (configs.next(), configs.next()) else {
             continue;
@@ -364,8 +364,8 @@ fn different_values_of_a_setting_give_different_configurations() {
 fn schema_and_readers_take_and_refuse_the_same_values() {
     let schema = Schema::new();
     let mut differences = Vec::new();
-    for (path, key) in keys() {
-        let samples = Samples::new(&key.value_type);
+    for (path, key) in all_keys() {
+        let samples = SampleValues::new(&key.value_type);
         let mut judge = |value: &Value, by_readers: bool, by_schema: bool| {
             let mut document = full_config();
             let place = set_at_path(&mut document, &path, value.clone());
@@ -417,8 +417,8 @@ impl Schema {
 #[test]
 fn the_schema_takes_what_the_documentation_shows_and_refuses_slips() {
     let schema = Schema::new();
-    for (name, text) in examples() {
-        let document = yaml(&text);
+    for (name, text) in read_example_files() {
+        let document = parse_yaml(&text);
         assert_eq!(schema.validation_error(&document), None, "{name}");
     }
     for slip in [
@@ -434,7 +434,7 @@ fn the_schema_takes_what_the_documentation_shows_and_refuses_slips() {
         "ratelimit: {domains: [{domain: d, descriptors: [{key: a, descriptors: [{kee: b}]}]}]}",
         "cluster: {key: secret}",
     ] {
-        let document = yaml(slip);
+        let document = parse_yaml(slip);
         assert!(schema.validation_error(&document).is_some(), "{slip}");
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{full_config, join, set_at_path};
+use super::{full_config, join_key_path, set_at_path};
 use crate::Config;
 use crate::diagnostics::error::{ConfigErrors, Origin};
 use crate::load::layer::Layer;
@@ -28,21 +28,26 @@ struct SecretSetting {
 
 /// Returns every setting that is wholly or partly redacted, at each path where its section is used.
 fn secret_settings() -> Vec<SecretSetting> {
-    fn add(path: &str, section: &'static Settings, above: &[&str], all: &mut Vec<SecretSetting>) {
+    fn collect_section_secrets(
+        path: &str,
+        section: &'static Settings,
+        above: &[&str],
+        all: &mut Vec<SecretSetting>,
+    ) {
         if above.contains(&section.name) {
             return;
         }
         let above = [above, &[section.name]].concat();
         for key in section.all_keys() {
-            let path = join(path, key.name);
+            let path = join_key_path(path, key.name);
             collect_settings(&path, key, key.value_type, |text| text, all);
             for (infix, below) in key.value_type.sections() {
-                add(&format!("{path}{infix}"), below, &above, all);
+                collect_section_secrets(&format!("{path}{infix}"), below, &above, all);
             }
         }
     }
     let mut all = Vec::new();
-    add("", &ROOT, &[], &mut all);
+    collect_section_secrets("", &ROOT, &[], &mut all);
     all
 }
 
@@ -70,7 +75,7 @@ fn collect_settings(
 }
 
 impl SecretSetting {
-    fn load_with(&self, text: &str) -> Result<(Config, Layer), ConfigErrors> {
+    fn load_with_value(&self, text: &str) -> Result<(Config, Layer), ConfigErrors> {
         let mut document = full_config();
         let mut above = Layer::default();
         if self.is_allowed_in_file {
@@ -93,7 +98,7 @@ impl SecretSetting {
     }
 
     /// Returns valid values for this setting, each with its secret part.
-    fn secrets(&self) -> Vec<(String, String)> {
+    fn sample_values_with_secrets(&self) -> Vec<(String, String)> {
         let fits = self
             .format
             .examples
@@ -112,13 +117,13 @@ impl SecretSetting {
             )
         };
         let all = ends_so.chain(alone).chain(fits.clone().map(digits));
-        all.filter(|(text, secret)| secret.len() >= SECRET.len() && self.load_with(text).is_ok())
+        all.filter(|(text, secret)| secret.len() >= SECRET.len() && self.load_with_value(text).is_ok())
             .collect()
     }
 }
 
 /// Returns `secret` both verbatim and encoded.
-fn encodings(secret: &str) -> Vec<String> {
+fn secret_encodings(secret: &str) -> Vec<String> {
     use base64::Engine as _;
     let hex: String = secret.bytes().map(|byte| format!("{byte:02x}")).collect();
     let mut forms = vec![
@@ -137,7 +142,7 @@ fn encodings(secret: &str) -> Vec<String> {
 }
 
 fn assert_hidden(secret: &str, shown: &str, source: &str) {
-    for form in encodings(secret) {
+    for form in secret_encodings(secret) {
         assert!(!shown.contains(&form), "{source} shows `{form}`: {shown}");
     }
 }
@@ -147,10 +152,10 @@ fn a_secret_is_hidden_wherever_it_may_stand_and_is_said_to_be_there() {
     let secret_settings = secret_settings();
     assert!(secret_settings.len() > 40, "{}", secret_settings.len());
     for place in secret_settings {
-        let secrets = place.secrets();
+        let secrets = place.sample_values_with_secrets();
         assert!(!secrets.is_empty(), "no secret fits in `{}`", place.path);
         for (text, secret) in secrets {
-            let (config, layer) = place.load_with(&text).unwrap();
+            let (config, layer) = place.load_with_value(&text).unwrap();
             let json = config.to_json().to_string();
             let source = format!("`{}`", place.path);
             assert!(json.contains("(redacted)"), "{source} is not in {json}");
@@ -185,8 +190,8 @@ const SECRET_REFERENCES: [&str; 3] = ["${S}", "${env:S}", "${file:s}"];
 fn every_secret_can_come_from_a_variable_or_a_file_and_stays_hidden() {
     let secret_settings = secret_settings().into_iter();
     for place in secret_settings.filter(|place| place.is_allowed_in_file && !place.is_sent_to_clients()) {
-        let (text, secret) = place.secrets().remove(0);
-        let (literal, _) = place.load_with(text.trim_end()).unwrap();
+        let (text, secret) = place.sample_values_with_secrets().remove(0);
+        let (literal, _) = place.load_with_value(text.trim_end()).unwrap();
         for reference in SECRET_REFERENCES {
             let source = format!("`{}: {reference}`", place.path);
             let loaded = place.load_with_reference(reference, Some(format!("{text}\n").as_bytes()));
@@ -230,8 +235,8 @@ fn a_missing_empty_or_unreadable_secret_is_an_error_at_its_setting() {
 #[test]
 fn a_configuration_can_be_validated_without_its_secrets() {
     let sources = SecretSources {
-        variable: &|_| None,
-        file: &|_, _| Err(std::io::ErrorKind::NotFound.into()),
+        env_lookup: &|_| None,
+        file_reader: &|_, _| Err(std::io::ErrorKind::NotFound.into()),
     };
     let secret_settings = secret_settings().into_iter();
     for place in secret_settings.filter(|place| place.is_allowed_in_file && !place.is_sent_to_clients()) {
@@ -275,7 +280,7 @@ fn no_error_repeats_a_secret_that_is_written_wrongly() {
         for beginning in beginnings {
             for end in ["", "\n", ")", &"x".repeat(5000)] {
                 let text = format!("{beginning}{SECRET}{end}");
-                if let Err(errors) = place.load_with(&text) {
+                if let Err(errors) = place.load_with_value(&text) {
                     refused += 1;
                     let said = format!("{errors} {errors:?}");
                     assert_hidden(SECRET, &said, &format!("`{}: {text:.99}`", place.path));

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use crate::load::arguments::variable_name;
+use crate::load::arguments::env_var_for_flag;
 use crate::schema::setting::{IfAbsent, Key};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
@@ -33,7 +33,7 @@ impl TableGenerator {
             write!(
                 renewed,
                 "{before}{BEGIN_MARKER}{names} -->\n{}{END_MARKER}",
-                self.table(names)
+                self.render_table(names)
             )
             .expect("a String takes it");
             rest = after;
@@ -42,7 +42,7 @@ impl TableGenerator {
     }
 
     /// Returns the table of the top-level keys `names` and their descendants.
-    fn table(&mut self, names: &str) -> String {
+    fn render_table(&mut self, names: &str) -> String {
         let mut table =
             "| Key, flag, variable | Values | Default | Description |\n|---|---|---|---|\n".to_owned();
         for name in names.split(' ') {
@@ -51,7 +51,7 @@ impl TableGenerator {
                 key.unwrap_or_else(|| panic!("{REFERENCE_FILE} has a table of `{name}`, which is no key"));
             // What a whole section is for, the text around the table says.
             if !matches!(key.value_type, ValueType::Object(_) | ValueType::ObjectList(_)) {
-                table.push_str(&row(name, key));
+                table.push_str(&render_row(name, key));
             }
             self.append_children(name, key, &mut table);
         }
@@ -73,14 +73,14 @@ impl TableGenerator {
                 .collect();
             for key in keys {
                 let path = format!("{path}{infix}.{}", key.name);
-                table.push_str(&row(&path, key));
+                table.push_str(&render_row(&path, key));
                 self.append_children(&path, key, table);
             }
         }
     }
 }
 
-fn row(path: &str, key: &Key) -> String {
+fn render_row(path: &str, key: &Key) -> String {
     let mut names = if key.is_allowed_in_file {
         format!("`{path}`")
     } else {
@@ -88,7 +88,7 @@ fn row(path: &str, key: &Key) -> String {
     };
     let variable = key
         .flag
-        .map(|flag| format!("`{}`, `{}`", flag.name, variable_name(flag.name)));
+        .map(|flag| format!("`{}`, `{}`", flag.name, env_var_for_flag(flag.name)));
     if let Some(others) = variable.or(key.env_var.map(|name| format!("`{name}`"))) {
         let line = if names.is_empty() { "" } else { "<br>" };
         write!(names, "{line}{others}").expect("a String takes it");

@@ -36,7 +36,7 @@ fn parse_hop(text: &[u8]) -> Option<ForwardedHop<'_>> {
         let at = pair.iter().position(|&b| b == b'=')?;
         let (name, value) = (pair.get(..at)?, unquote(pair.get(at + 1..)?)?);
         // RFC 7239 §4: each parameter occurs once.
-        if name.eq_ignore_ascii_case(b"for") && client.replace(parse_node(value)?).is_some() {
+        if name.eq_ignore_ascii_case(b"for") && client.replace(parse_node_address(value)?).is_some() {
             return None;
         }
         if name.eq_ignore_ascii_case(b"proto") && proto.replace(value).is_some() {
@@ -57,7 +57,7 @@ fn unquote(value: &[u8]) -> Option<&[u8]> {
 }
 
 /// Parses the address of a node (RFC 7239 §6): `192.0.2.1` or `[2001:db8::1]`, with an optional port that may be obfuscated.
-fn parse_node(text: &[u8]) -> Option<IpAddr> {
+fn parse_node_address(text: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(text).ok()?;
     let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, "")) => (host, None),
@@ -86,7 +86,7 @@ fn is_port(text: &str) -> bool {
 }
 
 /// Appends the element for this hop to `line`, after a comma unless `line` is empty.
-pub fn append(line: &mut Vec<u8>, client: IpAddr, proto: &[u8], host: Option<&[u8]>) {
+pub fn append_hop(line: &mut Vec<u8>, client: IpAddr, proto: &[u8], host: Option<&[u8]>) {
     if !line.is_empty() {
         line.extend_from_slice(b", ");
     }
@@ -120,7 +120,7 @@ pub(super) fn parse_xff_entry(entry: &[u8]) -> Option<IpAddr> {
 mod tests {
     use super::*;
 
-    fn clients(line: &str) -> Vec<Option<String>> {
+    fn parse_client_addresses(line: &str) -> Vec<Option<String>> {
         let elements = parse_hops(line.as_bytes());
         elements
             .map(|one| one.map(|one| one.client.to_string()))
@@ -162,7 +162,11 @@ mod tests {
             ("for=192.0.2.1;x", None),
         ];
         for (line, expected) in table {
-            assert_eq!(clients(line), [expected.map(str::to_owned)], "{line}");
+            assert_eq!(
+                parse_client_addresses(line),
+                [expected.map(str::to_owned)],
+                "{line}"
+            );
         }
     }
 
@@ -179,12 +183,16 @@ mod tests {
         ] {
             for written in ["for=192.0.2.1;host=\"a\";proto=https", "for=\"[2001:db8::1]:80\""] {
                 let line = format!("{before}, {written}");
-                assert_eq!(clients(&line)[0], clients(written)[0], "{line}");
+                assert_eq!(
+                    parse_client_addresses(&line)[0],
+                    parse_client_addresses(written)[0],
+                    "{line}"
+                );
             }
         }
         // A host that looks like an element is no element: its quotes are odd.
         assert_eq!(
-            clients("for=192.0.2.1;host=\",for=6.6.6.6;x=\";proto=http")[0],
+            parse_client_addresses("for=192.0.2.1;host=\",for=6.6.6.6;x=\";proto=http")[0],
             None
         );
     }
@@ -192,14 +200,14 @@ mod tests {
     #[test]
     fn what_is_written_reads_back() {
         let mut line = Vec::new();
-        append(
+        append_hop(
             &mut line,
             "192.0.2.1".parse().unwrap(),
             b"https",
             Some(b"a.test:8443"),
         );
-        append(&mut line, "2001:db8::1".parse().unwrap(), b"http", Some(b"a,b"));
-        append(&mut line, "2001:db8::2".parse().unwrap(), b"http", None);
+        append_hop(&mut line, "2001:db8::1".parse().unwrap(), b"http", Some(b"a,b"));
+        append_hop(&mut line, "2001:db8::2".parse().unwrap(), b"http", None);
         assert_eq!(
             String::from_utf8_lossy(&line),
             "for=192.0.2.1;host=\"a.test:8443\";proto=https, for=\"[2001:db8::1]\";proto=http, \

@@ -38,7 +38,7 @@ pub fn client_ip(
     if !is_trusted(nearest, trusted_networks) {
         return nearest;
     }
-    for address in hops(headers, header) {
+    for address in hop_addresses(headers, header) {
         let Some(address) = address else {
             return nearest;
         };
@@ -52,7 +52,7 @@ pub fn client_ip(
 
 /// Returns the address in the header `name`, if the header contains exactly one.
 #[must_use]
-pub fn single_address(headers: &HeaderMap, name: &HeaderName) -> Option<IpAddr> {
+pub fn sole_address_in_header(headers: &HeaderMap, name: &HeaderName) -> Option<IpAddr> {
     let mut lines = headers.get_all(name).iter();
     parse_xff_entry(lines.next().filter(|_| lines.next().is_none())?.as_bytes())
 }
@@ -60,7 +60,7 @@ pub fn single_address(headers: &HeaderMap, name: &HeaderName) -> Option<IpAddr> 
 /// Returns the addresses in `header`, nearest hop first, with `None` for an entry that is not an address. Multiple lines form
 /// one list (RFC 9110 §5.3).
 #[inline]
-pub fn hops(headers: &HeaderMap, header: ClientIpHeader) -> impl Iterator<Item = Option<IpAddr>> {
+pub fn hop_addresses(headers: &HeaderMap, header: ClientIpHeader) -> impl Iterator<Item = Option<IpAddr>> {
     let (by_list, by_element) = match header {
         ClientIpHeader::XForwardedFor => (Some(headers.get_all(X_FORWARDED_FOR)), None),
         ClientIpHeader::Forwarded => (None, Some(headers.get_all(header::FORWARDED))),
@@ -82,7 +82,7 @@ mod tests {
         ["10.0.0.0/8", "fd00::/8"].map(|net| net.parse().unwrap()).into()
     }
 
-    fn resolve(header: ClientIpHeader, peer: &str, lines: &[&str]) -> String {
+    fn resolve_client_ip(header: ClientIpHeader, peer: &str, lines: &[&str]) -> String {
         let mut headers = HeaderMap::new();
         for line in lines {
             headers.append(header.name(), line.parse().unwrap());
@@ -116,7 +116,7 @@ mod tests {
             ("::ffff:10.0.0.1", &["::ffff:203.0.113.1"], "203.0.113.1"),
         ];
         for (peer, lines, expected) in table {
-            let found = resolve(ClientIpHeader::XForwardedFor, peer, lines);
+            let found = resolve_client_ip(ClientIpHeader::XForwardedFor, peer, lines);
             assert_eq!(found, *expected, "peer {peer}, lines {lines:?}");
         }
     }
@@ -154,7 +154,7 @@ mod tests {
             ("10.0.0.1", &[], "10.0.0.1"),
         ];
         for (peer, lines, expected) in table {
-            let found = resolve(ClientIpHeader::Forwarded, peer, lines);
+            let found = resolve_client_ip(ClientIpHeader::Forwarded, peer, lines);
             assert_eq!(found, *expected, "peer {peer}, lines {lines:?}");
         }
     }
@@ -216,7 +216,7 @@ mod tests {
                             last.extend_from_slice(format!("{comma}{heard}").as_bytes());
                         }
                         ClientIpHeader::Forwarded => {
-                            forwarded::append(&mut last, heard, b"http", Some(b"a.test"));
+                            forwarded::append_hop(&mut last, heard, b"http", Some(b"a.test"));
                         }
                     }
                     lines.push(last);

@@ -1,4 +1,4 @@
-//! Normalizes request paths. `request_path` handles encoded delimiters, `parameters` handles path parameters, and
+//! Normalizes request paths. `parse_request_path` handles encoded delimiters, `parameters` handles path parameters, and
 //! `upstream_path` builds the path that is sent upstream.
 //!
 //! Routes and limits use the same normalized string, so that no alternative spelling of a path bypasses a route or a counter.
@@ -79,17 +79,17 @@ pub fn normalize(path: &str, slashes: EscapedSlashes) -> Result<Cow<'_, str>, Pa
 }
 
 /// Returns the normal form of `path`, and the properties of its original spelling.
-fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, PathScan), PathError> {
+fn normalize_and_scan(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, PathScan), PathError> {
     if !path.starts_with('/') {
         return Err(PathError::NotRooted);
     }
     let scan = PathScan::new(path.as_bytes(), slashes)?;
-    let normal = if scan.is_normal {
+    let normal = if scan.is_normalized {
         Cow::Borrowed(path)
     } else {
         Cow::Owned(normalize_segments(path))
     };
-    if scan.has_parameters && has_dot_parameter(&normal) {
+    if scan.has_matrix_parameters && has_dot_parameter(&normal) {
         return Err(PathError::DotParameter);
     }
     Ok((normal, scan))
@@ -125,9 +125,9 @@ pub fn with_leading_slash(path: &str) -> String {
 
 /// The properties of a path before normalization.
 struct PathScan {
-    is_normal: bool,
+    is_normalized: bool,
     has_escaped_slashes: bool,
-    has_parameters: bool,
+    has_matrix_parameters: bool,
     has_encoded_punctuation: bool,
 }
 
@@ -169,9 +169,9 @@ impl PathScan {
             }
         }
         Ok(Self {
-            is_normal: normal,
+            is_normalized: normal,
             has_escaped_slashes,
-            has_parameters,
+            has_matrix_parameters: has_parameters,
             has_encoded_punctuation,
         })
     }
@@ -372,7 +372,7 @@ mod tests {
         }
     }
 
-    fn paths() -> impl Strategy<Value = String> {
+    fn path_strategy() -> impl Strategy<Value = String> {
         let piece = prop::sample::select(vec![
             "/", "/", "//", ".", "..", "/../", "/./", "a", "B", "%61", "%2e", "%2E", "%2f", "%5C", "%25",
             "41", "%c3%A9", "%00", "%", "\\", "é", ";", "~",
@@ -382,7 +382,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn normalising_again_changes_nothing(path in paths()) {
+        fn normalising_again_changes_nothing(path in path_strategy()) {
             for slashes in SLASH_POLICIES {
                 if let Ok(normal) = normalize(&path, slashes) {
                     prop_assert_eq!(normalize(&normal, slashes), Ok(Cow::Borrowed(&*normal)));

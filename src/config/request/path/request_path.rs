@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use super::{
-    EscapedSlashes, PathError, PathScan, has_dot_parameter, is_punctuation, last_parameter, normal_form,
-    normalize_segments, push_decoded, without_parameters,
+    EscapedSlashes, PathError, PathScan, has_dot_parameter, is_punctuation, last_parameter,
+    normalize_and_scan, normalize_segments, push_decoded, without_parameters,
 };
 
 /// The encoded slash and backslash, as they appear in a normalized path.
@@ -67,13 +67,15 @@ impl<'p> RequestPath<'p> {
     /// [`PathError`] if two servers could interpret it differently, regardless of the routes.
     #[inline]
     pub fn try_new(path: &'p str, slashes: EscapedSlashes) -> Result<Self, PathError> {
-        let (normal, spelling) = normal_form(path, slashes)?;
-        let variants =
-            if spelling.has_escaped_slashes || spelling.has_parameters || spelling.has_encoded_punctuation {
-                PathVariants::try_new(&normal, &spelling, slashes)?
-            } else {
-                None
-            };
+        let (normal, spelling) = normalize_and_scan(path, slashes)?;
+        let variants = if spelling.has_escaped_slashes
+            || spelling.has_matrix_parameters
+            || spelling.has_encoded_punctuation
+        {
+            PathVariants::try_new(&normal, &spelling, slashes)?
+        } else {
+            None
+        };
         Ok(Self { normal, variants })
     }
 
@@ -102,7 +104,7 @@ impl<'p> RequestPath<'p> {
     #[doc(hidden)]
     #[inline]
     #[must_use]
-    pub fn has_parameters(&self) -> bool {
+    pub fn has_matrix_parameters(&self) -> bool {
         let variants = self.variants.as_ref();
         variants.is_some_and(|it| it.without_parameters.is_some())
     }
@@ -112,7 +114,7 @@ impl<'p> RequestPath<'p> {
     #[doc(hidden)]
     #[inline]
     #[must_use]
-    pub fn decoded(&self) -> Option<&str> {
+    pub fn punctuation_decoded(&self) -> Option<&str> {
         self.variants.as_ref()?.punctuation_decoded.as_deref()
     }
 

@@ -21,7 +21,7 @@ impl<'p> RawPath<'p> {
     #[must_use]
     pub fn new(path: &'p str) -> Self {
         let text = if path.split('/').any(|segment| matches!(dot_count(segment), 1 | 2)) {
-            Cow::Owned(resolve_dots(path))
+            Cow::Owned(resolve_dot_segments(path))
         } else {
             Cow::Borrowed(path)
         };
@@ -95,7 +95,7 @@ fn dot_count(segment: &str) -> usize {
 }
 
 /// Resolves the dot segments of `path`. `..` removes the previous nonempty segment, because the normal form has no empty ones.
-fn resolve_dots(path: &str) -> String {
+fn resolve_dot_segments(path: &str) -> String {
     let mut resolved = String::with_capacity(path.len());
     let mut ends_in_slash = false;
     for segment in path.split('/').skip(1) {

@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 use weir_auth::{Consumer, CredentialHash, CredentialKind, KeyExpiries};
 use weir_rules::UnixMillis;
 
-use super::values::credential_hash;
+use super::values::parse_credential_hash;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::text::scalars::{BadValue, fail};
 
 /// Reads the keys of `consumer`, and adds those that expire to `expiries`.
 pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Vec<Spanned<CredentialHash>> {
-    let elements = consumer.values_or_sections("keys", credential_hash);
+    let elements = consumer.values_or_sections("keys", parse_credential_hash);
     let keys = elements
         .into_iter()
         .flatten()
@@ -20,7 +20,7 @@ pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Ve
             ListItem::Value(hash) => Some(hash),
             ListItem::Section(mut section) => {
                 section.require("hash", "set it to the hash from `weir keygen api-key`");
-                let hash = section.value("hash", credential_hash);
+                let hash = section.value("hash", parse_credential_hash);
                 let expires = section.value("expires", parse_timestamp);
                 section.finish();
                 let hash = hash?;
@@ -71,7 +71,7 @@ mod tests {
     use crate::load::layer::Layer;
 
     /// The output of `date -ud 2030-01-31 +%s`, in milliseconds.
-    const EXPIRY_MILLIS: u64 = 1_896_048_000_000;
+    const KEY_EXPIRES_AT_MILLIS: u64 = 1_896_048_000_000;
 
     fn config_yaml(name: &str, port: u16, keys: &str) -> String {
         format!(
@@ -86,7 +86,7 @@ mod tests {
     }
 
     fn authenticate(config: &Config, key: &str, now: u64) -> Result<(), AuthFailure> {
-        let directory = ConsumerIndex::with_expiries(&config.consumers, &config.extensions.key_expiries);
+        let directory = ConsumerIndex::with_key_expiries(&config.consumers, &config.extensions.key_expiries);
         let request = AuthRequest {
             headers: &HeaderMap::new(),
             query: &format!("key={key}"),
@@ -107,9 +107,9 @@ mod tests {
             &format!("['{lasting}', {}]", expiring_key_yaml("old")),
         );
         let config = Config::from_yaml("w.yaml", &text).unwrap();
-        assert_eq!(authenticate(&config, "old", EXPIRY_MILLIS - 1), Ok(()));
+        assert_eq!(authenticate(&config, "old", KEY_EXPIRES_AT_MILLIS - 1), Ok(()));
         assert_eq!(
-            authenticate(&config, "old", EXPIRY_MILLIS),
+            authenticate(&config, "old", KEY_EXPIRES_AT_MILLIS),
             Err(AuthFailure::Wrong)
         );
         assert_eq!(authenticate(&config, "new", u64::MAX), Ok(()));
@@ -117,10 +117,10 @@ mod tests {
         let layer = Layer::from_yaml("w.yaml", &text).unwrap();
         assert!(
             config
-                .expired_keys(&layer, UnixMillis(EXPIRY_MILLIS - 1))
+                .expired_key_warnings(&layer, UnixMillis(KEY_EXPIRES_AT_MILLIS - 1))
                 .is_empty()
         );
-        let warnings = config.expired_keys(&layer, UnixMillis(EXPIRY_MILLIS));
+        let warnings = config.expired_key_warnings(&layer, UnixMillis(KEY_EXPIRES_AT_MILLIS));
         let keys: Vec<_> = warnings.iter().map(|warning| &*warning.key).collect();
         assert_eq!(keys, ["consumers[0].keys[1].expires"]);
         assert_eq!(
@@ -131,7 +131,10 @@ mod tests {
 
     #[test]
     fn the_last_day_of_9999_is_a_valid_expiry() {
-        assert!(parse_timestamp("9999-12-31T23:59:59Z").is_ok_and(|time| time > UnixMillis(EXPIRY_MILLIS)));
+        assert!(
+            parse_timestamp("9999-12-31T23:59:59Z")
+                .is_ok_and(|time| time > UnixMillis(KEY_EXPIRES_AT_MILLIS))
+        );
     }
 
     #[test]
@@ -142,8 +145,8 @@ mod tests {
             let objects =
                 Config::from_yaml("objects", &config_yaml("other", 8010, &expiring_key_yaml(key))).unwrap();
             let both = own.clone().merge(objects).unwrap();
-            assert_eq!(authenticate(&both, key, EXPIRY_MILLIS - 1), Ok(()));
-            assert_eq!(authenticate(&both, key, EXPIRY_MILLIS), expected);
+            assert_eq!(authenticate(&both, key, KEY_EXPIRES_AT_MILLIS - 1), Ok(()));
+            assert_eq!(authenticate(&both, key, KEY_EXPIRES_AT_MILLIS), expected);
         }
     }
 }

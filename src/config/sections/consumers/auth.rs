@@ -6,18 +6,18 @@ use weir_rules::{RuleError, Selector};
 
 use super::claims;
 use super::settings::{
-    HIDE_CREDENTIALS, JWT_LEEWAY, JWT_LIFETIME_MAX, REQUIRE_EACH_TYPE, SKIP_AUTH_FOR_OPTIONS,
+    HIDE_CREDENTIALS, JWT_LEEWAY, JWT_LIFETIME_MAX, REQUIRE_EACH_CREDENTIAL_TYPE, SKIP_AUTH_FOR_OPTIONS,
 };
-use super::values::{consumer_name, list_or_null};
+use super::values::{list_or_null, parse_consumer_name};
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::text::format::{duration_or, text};
+use crate::text::format::{duration_json_or, text};
 use crate::text::scalars::{BadValue, bool_to_on_off, fail, invalid, sanitize_for_message};
 
 /// Reads the authentication of a route: `on` for the defaults, `off` for none, or a section. Returns `None` if the key is
 /// absent.
-pub(crate) fn auth(
+pub(crate) fn read_auth(
     section: &mut Section<'_>,
     names: &mut NameRegistry,
     report: &ErrorCollector,
@@ -35,15 +35,15 @@ pub(crate) fn auth(
     let from = section.values("from", parse_source);
     let remedy = "add at least one credential location, such as `header:x-api-key`";
     section.reject_empty_list("from", remedy);
-    let each_kind = section.read(&REQUIRE_EACH_TYPE);
+    let each_kind = section.read(&REQUIRE_EACH_CREDENTIAL_TYPE);
     let hide_credentials = section.read(&HIDE_CREDENTIALS);
-    let anonymous = section.value("anonymous", consumer_name);
+    let anonymous = section.value("anonymous", parse_consumer_name);
     names.consumer_refs.extend(anonymous.clone());
     let (allow, deny) = (
-        read_callers(&mut section, "allow"),
-        read_callers(&mut section, "deny"),
+        read_caller_selectors(&mut section, "allow"),
+        read_caller_selectors(&mut section, "deny"),
     );
-    names.add_refs(allow.iter().chain(&deny));
+    names.add_selector_refs(allow.iter().chain(&deny));
     let options_pass = section.read(&SKIP_AUTH_FOR_OPTIONS);
     let tokens = read_jwt_options(&mut section, report);
     section.finish();
@@ -70,17 +70,17 @@ pub(crate) fn auth(
 }
 
 /// Reads a list of consumers and groups. An empty list is an error, because it could mean either nobody or everybody.
-fn read_callers(section: &mut Section<'_>, key: &'static str) -> Vec<Spanned<Selector>> {
+fn read_caller_selectors(section: &mut Section<'_>, key: &'static str) -> Vec<Spanned<Selector>> {
     let remedy = "add a consumer or group, such as `group:paid`, or remove the key";
     section.reject_empty_list(key, remedy);
-    section.items(key, parse_caller)
+    section.read_spanned_list(key, parse_caller_selector)
 }
 
-fn parse_caller(text: &str) -> Result<Selector, BadValue> {
-    const REMEDY: &str = "use `consumer:NAME` or `group:NAME`";
+fn parse_caller_selector(text: &str) -> Result<Selector, BadValue> {
+    const INVALID_CALLER_REMEDY: &str = "use `consumer:NAME` or `group:NAME`";
     match text.parse() {
         Ok(who @ (Selector::Consumer(_) | Selector::Group(_))) => Ok(who),
-        Ok(_) | Err(RuleError(_)) => fail("expected a consumer or a group", REMEDY),
+        Ok(_) | Err(RuleError(_)) => fail("expected a consumer or a group", INVALID_CALLER_REMEDY),
     }
 }
 
@@ -88,10 +88,10 @@ fn read_jwt_options(section: &mut Section<'_>, report: &ErrorCollector) -> Token
     let mut section = section.section("tokens");
     let defaults = TokenPolicy::default();
     let terms = TokenPolicy {
-        issuer_claim: section.value_or("issuer_claim", consumer_name, defaults.issuer_claim),
-        times: read_time_claims(&mut section, report),
+        issuer_claim: section.value_or("issuer_claim", parse_consumer_name, defaults.issuer_claim),
+        times: read_time_checks(&mut section, report),
         lifetime_max: section.read(&JWT_LIFETIME_MAX),
-        leeway: section.optional(&JWT_LEEWAY),
+        leeway: section.read_optional(&JWT_LEEWAY),
         claims: claims::read(&mut section),
     };
     section.finish();
@@ -99,7 +99,7 @@ fn read_jwt_options(section: &mut Section<'_>, report: &ErrorCollector) -> Token
 }
 
 /// Reads the JWT time claims to verify: a list, or `none`.
-fn read_time_claims(section: &mut Section<'_>, report: &ErrorCollector) -> TimeChecks {
+fn read_time_checks(section: &mut Section<'_>, report: &ErrorCollector) -> TimeChecks {
     let time = |text: &str| match text {
         "exp" => Ok("exp"),
         "nbf" => Ok("nbf"),
@@ -180,7 +180,7 @@ pub(crate) fn auth_to_json(auth: &AuthConfig) -> Value {
                     named.map(|(name, _)| name).collect()
                 }
             },
-            "lifetime_max": duration_or(auth.tokens.lifetime_max, "unlimited"),
+            "lifetime_max": duration_json_or(auth.tokens.lifetime_max, "unlimited"),
             "leeway": auth.tokens.leeway.map(text),
             "claims": claims::to_json(&auth.tokens.claims),
         },

@@ -17,7 +17,7 @@ pub(crate) fn read(parent: &mut Section<'_>) -> Vec<RequiredClaim> {
     let mut claims = Vec::new();
     for name in section.keys() {
         section.require_elements(name, "list the accepted values, or use `\"*\"` for any value");
-        let values = section.values(name, claim_value);
+        let values = section.values(name, parse_claim_value);
         let values = values.into_iter().flat_map(|list| list.value);
         claims.push(RequiredClaim::new(
             name.to_owned(),
@@ -29,7 +29,7 @@ pub(crate) fn read(parent: &mut Section<'_>) -> Vec<RequiredClaim> {
 }
 
 /// Reads an issuer name, an audience or another claim value.
-pub(crate) fn claim_value(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_claim_value(text: &str) -> Result<String, BadValue> {
     if (1..=VALUE_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control) && text.trim() == text
     {
         return Ok(text.to_owned());

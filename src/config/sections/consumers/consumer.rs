@@ -3,24 +3,24 @@
 use serde_json::{Map, Value, json};
 use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
 
-use super::values::{NAME_BYTES_MAX, consumer_name, credential, group_name};
+use super::values::{NAME_BYTES_MAX, credential, parse_consumer_name, parse_group_name};
 use super::{api_keys, issuers};
 use crate::diagnostics::error::ErrorCollector;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Section, Spanned};
-use crate::sections::names::{FirstUses, NameRegistry, check_unique, describe_location};
+use crate::sections::names::{FirstUseLocations, NameRegistry, check_unique, describe_location};
 use crate::text::scalars::sanitize_for_message;
 
 /// The maximum number of consumers. A node reads them all at once, and searches them by key.
-const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS;
+const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS_MAX;
 
 /// Reads the groups and the consumers, and records their names in `names`.
-pub(crate) fn read(
+pub(crate) fn read_groups_and_consumers(
     root: &mut Section<'_>,
     names: &mut NameRegistry,
     report: &ErrorCollector,
 ) -> (Vec<String>, Vec<Consumer>) {
-    let groups = root.values("consumer_groups", group_name);
+    let groups = root.values("consumer_groups", parse_group_name);
     let is_declared = groups.is_some();
     let groups = groups.map_or(Vec::new(), |list| list.value);
     for group in &groups {
@@ -42,8 +42,8 @@ pub(crate) fn read(
 /// The credentials and issuers that already belong to a consumer, for detecting duplicates.
 #[derive(Default)]
 struct UsedCredentials {
-    credentials: FirstUses<CredentialHash>,
-    issuers: FirstUses<String>,
+    credentials: FirstUseLocations<CredentialHash>,
+    issuers: FirstUseLocations<String>,
 }
 
 fn read_consumer(
@@ -54,10 +54,10 @@ fn read_consumer(
     report: &ErrorCollector,
 ) -> Option<Consumer> {
     section.require("name", "set a unique name");
-    let name = section.value("name", consumer_name);
-    let mut text = |key| section.optional_value(key, consumer_name);
+    let name = section.value("name", parse_consumer_name);
+    let mut text = |key| section.optional_value(key, parse_consumer_name);
     let (id, custom_id) = (text("id"), text("custom_id"));
-    let groups = section.items("groups", group_name);
+    let groups = section.read_spanned_list("groups", parse_group_name);
     for group in &groups {
         if names.groups.contains_key(&group.value) {
             continue;

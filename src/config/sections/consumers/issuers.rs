@@ -3,13 +3,13 @@
 use serde_json::{Value, json};
 use weir_auth::{FetchOptions, InvalidJwksUrl, Issuer, JwksUrl, TENANT_PLACEHOLDER, TokenKey, discovery_url};
 
-use super::claims::{self, claim_value};
+use super::claims::{self, parse_claim_value};
 use super::settings::JWT_ALGORITHMS;
 use super::values::list_or_null;
 use crate::diagnostics::error::ErrorCollector;
 use crate::schema::section_reader::{Section, Spanned};
-use crate::sections::names::{FirstUses, check_unique};
-use crate::sections::syntax::{path, pem};
+use crate::sections::names::{FirstUseLocations, check_unique};
+use crate::sections::syntax::{parse_file_path, pem};
 use crate::text::scalars::{BadValue, bool_to_on_off, fail, reject_placeholder, sanitize_for_message};
 
 /// The maximum length of a key in bytes. It fits four times an 8,192-bit RSA key, or a certificate with many names.
@@ -18,7 +18,7 @@ const KEY_BYTES_MAX: usize = 8 * 1024;
 /// Reads the JWT issuers of one consumer. An issuer must be unique, so that a token identifies one consumer.
 pub(crate) fn read(
     consumer: &mut Section<'_>,
-    used: &mut FirstUses<String>,
+    used: &mut FirstUseLocations<String>,
     report: &ErrorCollector,
 ) -> Vec<Issuer> {
     let sections = consumer.sections("tokens").into_iter();
@@ -29,18 +29,18 @@ pub(crate) fn read(
 
 fn read_issuer(
     mut section: Section<'_>,
-    used: &mut FirstUses<String>,
+    used: &mut FirstUseLocations<String>,
     report: &ErrorCollector,
 ) -> Option<Issuer> {
     section.require("issuer", "set it to the `iss` claim of the tokens");
-    let name = section.value("issuer", claim_value);
+    let name = section.value("issuer", parse_claim_value);
     let secrets = section.values("secret", parse_hmac_secret);
     let public = section.values("public_key", parse_public_key);
     let (published, fetch) = read_jwks_source(&mut section, name.as_ref().map(|found| &*found.value), report);
     let claims = claims::read(&mut section);
     let parse_algorithm = section.value("algorithm", parse_algorithm);
     section.reject_empty("audience", "add an audience, or remove the key to accept all");
-    let audiences = section.values("audience", claim_value);
+    let audiences = section.values("audience", parse_claim_value);
     if !["secret", "public_key", "jwks", "discovery"]
         .iter()
         .any(|key| section.has(key))
@@ -94,7 +94,7 @@ fn read_jwks_source(
     let fetch = FetchOptions::new(
         discovery.as_ref().and(issuer).map(str::to_owned),
         section.optional_value("ca", pem),
-        section.optional_value("bearer_token_file", path),
+        section.optional_value("bearer_token_file", parse_file_path),
     );
     let invalid = |problem, remedy| report.error(&section.at, problem, remedy);
     let url = match (jwks, discovery) {

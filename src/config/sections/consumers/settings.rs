@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    CALLER_SELECTOR, CLAIM_VALUE, CONSUMER_NAME, CREDENTIAL, CREDENTIAL_SOURCE, FILE_PATH, JWKS_URL,
-    JWT_SECRET, PEM, PUBLIC_KEY, TIMESTAMP,
+    CLAIM_VALUE, CONSUMER_NAME, CONSUMER_OR_GROUP_SELECTOR, CREDENTIAL, CREDENTIAL_SOURCE, FILE_PATH,
+    JWKS_URL, JWT_SECRET, PEM, PUBLIC_KEY, TIMESTAMP,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
@@ -76,20 +76,20 @@ pub(crate) const JWT_ALGORITHMS: &[&str] = &[
 pub(crate) static HIDE_CREDENTIALS: Setting<bool> = key("hide_credentials", Boolean)
     .doc("Remove credentials before forwarding.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
-pub(crate) static REQUIRE_EACH_TYPE: Setting<bool> = key("each_kind", Boolean)
+pub(crate) static REQUIRE_EACH_CREDENTIAL_TYPE: Setting<bool> = key("each_kind", Boolean)
     .doc(
         "Require every credential type in `from` (JWT, API key, password). The last identifies the \
          consumer.",
     )
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static SKIP_AUTH_FOR_OPTIONS: Setting<bool> = key("options_pass", Boolean)
     .doc("Skip authentication for OPTIONS requests (CORS preflights).")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 /// The maximum remaining lifetime of a JWT. The upper bound of one year matches Kong's.
 pub(crate) static JWT_LIFETIME_MAX: Setting<Option<Duration>> = key(
@@ -98,13 +98,13 @@ pub(crate) static JWT_LIFETIME_MAX: Setting<Option<Duration>> = key(
 )
 .doc("Maximum remaining JWT lifetime. Setting it requires an `exp` claim.")
 .default("unlimited")
-.typed();
+.into_typed_setting();
 
 /// The tolerated clock skew for JWTs. RFC 7519 §4.1.4 allows "a few minutes".
 pub(crate) static JWT_LEEWAY: Setting<Duration> = key("leeway", Between("0s", "10m"))
     .doc("Clock skew tolerated for `nbf`, `exp` and `lifetime_max`.")
     .default_doc("60s for `nbf` only")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static AUTH: Settings = section(
     "auth",
@@ -118,14 +118,14 @@ pub(crate) static AUTH: Settings = section(
         )
         .doc("Credential locations, in search order.")
         .default("[header:x-api-key, bearer, basic]"),
-        REQUIRE_EACH_TYPE.key,
+        REQUIRE_EACH_CREDENTIAL_TYPE.key,
         HIDE_CREDENTIALS.key,
         key("anonymous", Text(&CONSUMER_NAME))
             .doc("Consumer for unauthenticated requests, which otherwise get 401."),
-        key("allow", List(&Text(&CALLER_SELECTOR)))
+        key("allow", List(&Text(&CONSUMER_OR_GROUP_SELECTOR)))
             .doc("ACL allowlist; others get 403.")
             .default_doc("all consumers"),
-        key("deny", List(&Text(&CALLER_SELECTOR))).doc("ACL denylist; overrides `allow`."),
+        key("deny", List(&Text(&CONSUMER_OR_GROUP_SELECTOR))).doc("ACL denylist; overrides `allow`."),
         SKIP_AUTH_FOR_OPTIONS.key,
         key("tokens", Object(&JWT_OPTIONS)).doc("[JWT](authentication.md#jwt) validation."),
     ],

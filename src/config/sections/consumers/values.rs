@@ -8,7 +8,7 @@ use crate::text::scalars::{BadValue, fail, reject_placeholder, sanitize_for_mess
 /// The maximum length of a consumer, group or user name in bytes. Such names appear in logs and headers.
 pub(super) const NAME_BYTES_MAX: usize = 128;
 
-pub(super) fn credential_hash(text: &str) -> Result<CredentialHash, BadValue> {
+pub(super) fn parse_credential_hash(text: &str) -> Result<CredentialHash, BadValue> {
     credential(text, None)
 }
 
@@ -32,7 +32,7 @@ pub(super) fn credential(text: &str, username: Option<&str>) -> Result<Credentia
 }
 
 /// Parses the name or ID of a consumer.
-pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_consumer_name(text: &str) -> Result<String, BadValue> {
     let is_plain = !text.chars().any(char::is_control) && text.trim() == text;
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
         Ok(text.to_owned())
@@ -46,13 +46,13 @@ pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
 }
 
 /// Parses a group name. Commas are invalid, because upstreams receive the groups as a comma-separated list.
-pub(crate) fn group_name(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_group_name(text: &str) -> Result<String, BadValue> {
     match text.contains(',') {
         true => fail(
             format!("group name `{}` contains a comma", sanitize_for_message(text)),
             "remove the comma, which separates groups in headers",
         ),
-        false => consumer_name(text),
+        false => parse_consumer_name(text),
     }
 }
 

@@ -12,14 +12,14 @@ use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
 use crate::model::ratelimit::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Section, Spanned};
-use crate::sections::rules::bounded_mode::check_windows as check_bounded;
+use crate::sections::rules::bounded_mode::check_long_windows as check_bounded;
 use crate::sections::rules::windows::check_windows;
-use crate::sections::syntax::{sync_mode, window_limit};
-use crate::text::format::period_text;
+use crate::sections::syntax::{parse_sync_mode, parse_window_limit};
+use crate::text::format::format_period;
 use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 /// The maximum length of a domain, key or value in bytes. These become part of rule names, which operators read.
-const TEXT_BYTES_MAX: usize = 256;
+const DESCRIPTOR_TEXT_BYTES_MAX: usize = 256;
 
 /// The length of Envoy's `week` unit, which is a fixed period of seven days.
 const WEEK_MILLIS: u64 = 7 * 24 * 3600 * 1000;
@@ -39,12 +39,12 @@ impl DescriptorConfig {
             DescriptorLimit::Unlimited => json["rate_limit"] = json!({ "unlimited": true }),
             DescriptorLimit::Nothing { period, name } => {
                 json["rate_limit"] =
-                    json!({ "unit": unit_text(*period), "requests_per_unit": 0, "name": name });
+                    json!({ "unit": format_time_unit(*period), "requests_per_unit": 0, "name": name });
             }
             DescriptorLimit::Rule { rule, name } if !self.options.replaces.is_empty() => {
                 // Only `read_rate_limit` has `replaces`, so there is one window.
                 json["rate_limit"] = json!({
-                    "unit": rule.windows.first().map(|window| unit_text(window.period)),
+                    "unit": rule.windows.first().map(|window| format_time_unit(window.period)),
                     "requests_per_unit": rule.windows.first().map(|window| window.limit.hits()),
                     "name": name,
                 });
@@ -192,8 +192,8 @@ impl DescriptorReader<'_> {
         replaces: &mut Vec<String>,
     ) -> Option<DescriptorLimit> {
         let at = section.at.clone();
-        let windows = section.values("windows", window_limit);
-        let mode = section.value("mode", sync_mode);
+        let windows = section.values("windows", parse_window_limit);
+        let mode = section.value("mode", parse_sync_mode);
         let name = section.optional_value("name", parse_descriptor_text);
         let rate_limit = section.has("rate_limit").then(|| section.section("rate_limit"));
         section.allow_key("rate_limit");
@@ -233,12 +233,12 @@ impl DescriptorReader<'_> {
         name: Option<String>,
         replaces: &mut Vec<String>,
     ) -> Option<DescriptorLimit> {
-        let unlimited = section.optional_spanned(&keys::UNLIMITED);
+        let unlimited = section.read_optional_spanned(&keys::UNLIMITED);
         let parse_time_unit = section.value("unit", parse_time_unit);
-        let requests = section.optional_spanned(&keys::REQUESTS_PER_UNIT);
+        let requests = section.read_optional_spanned(&keys::REQUESTS_PER_UNIT);
         let own_name = section.optional_value("name", parse_descriptor_text);
         let name = own_name.or(name);
-        *replaces = self.read_replaces(&mut section, name.as_deref());
+        *replaces = self.read_replaced_limit_names(&mut section, name.as_deref());
         if unlimited.is_some_and(|found| found.value) {
             for key in ["unit", "requests_per_unit"] {
                 if section.has(key) {
@@ -262,7 +262,7 @@ impl DescriptorReader<'_> {
         Some(self.build_rule(path, &[Spanned { value, at }], mode, name))
     }
 
-    fn read_replaces(&self, rate_limit: &mut Section<'_>, own_name: Option<&str>) -> Vec<String> {
+    fn read_replaced_limit_names(&self, rate_limit: &mut Section<'_>, own_name: Option<&str>) -> Vec<String> {
         let mut names = Vec::new();
         for mut section in rate_limit.sections("replaces") {
             section.require("name", "set it to the name of another limit");
@@ -314,12 +314,12 @@ fn check_unique<K: std::hash::Hash + Eq>(
 
 /// Parses a domain, key, value or name.
 fn parse_descriptor_text(text: &str) -> Result<String, BadValue> {
-    if (1..=TEXT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control) {
+    if (1..=DESCRIPTOR_TEXT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
     } else {
         let shown = sanitize_for_message(text);
         let problem = format!("`{shown}` is empty, too long or contains control characters");
-        let remedy = format!("use 1 to {TEXT_BYTES_MAX} bytes without control characters");
+        let remedy = format!("use 1 to {DESCRIPTOR_TEXT_BYTES_MAX} bytes without control characters");
         fail(problem, remedy)
     }
 }
@@ -340,10 +340,10 @@ fn parse_time_unit(text: &str) -> Result<Period, BadValue> {
     parsed.or_else(|error| fail(error.to_string(), ""))
 }
 
-fn unit_text(period: Period) -> String {
+fn format_time_unit(period: Period) -> String {
     match period {
         Period::Every(millis) if millis.get() == WEEK_MILLIS => "week".to_owned(),
-        other => period_text(other),
+        other => format_period(other),
     }
 }
 

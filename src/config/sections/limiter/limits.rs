@@ -12,9 +12,9 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Bytes, Enum, Integer, List, Object, Text};
 use crate::sections::rules::json::selectors_json;
 use crate::sections::rules::selectors::{GlobalSelectors, read_global};
-use crate::sections::syntax::{overflow, parse_rule_value};
+use crate::sections::syntax::{parse_overflow_policy, parse_rule_value};
 
-pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
+pub(crate) static TRACKED_KEYS_MAX: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
     .doc(
         "Maximum counters in memory, for the clients of the whole cluster. The default is lowered to one per KiB of \
          the [memory budget](http.md#memory-budget). See [capacity](scaling.md#clients).",
@@ -25,7 +25,7 @@ pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000
     .help("Maximum number of counters in memory, 1024 to 100000000")
     .to_json(|config| json!(config.limits.max_keys))
     .needs_restart()
-    .typed();
+    .into_typed_setting();
 
 static HEADER_STYLE: Setting<HeaderStyle> = key("headers", Enum(&["kong", "ietf", "both", "none"]))
     .doc("Style of [rate limit headers](limits.md#rate-limit-headers).")
@@ -39,49 +39,49 @@ static HIDE_HEADERS: Setting<bool> = key("hide_headers", Boolean)
     .flag("--hide-headers", "BOOL")
     .help("Omit all rate limit headers from responses, including Retry-After")
     .to_json(|config| json!(config.limits.headers.hidden))
-    .typed();
+    .into_typed_setting();
 
 static EXPLAIN_DENIALS: Setting<bool> = key("explain_denials", Boolean)
     .doc("Return the [denial reason](limits.md#denial-reasons) in `X-Weir-Denied`.")
     .default("false")
     .to_json(|config| json!(config.limits.headers.explains_denials))
-    .typed();
+    .into_typed_setting();
 
-static OVERFLOW_POLICY: Setting<OverflowPolicy> = key("overflow", Enum(&["deny", "allow"]))
+static KEY_OVERFLOW_POLICY: Setting<OverflowPolicy> = key("overflow", Enum(&["deny", "allow"]))
     .doc(
         "Handling of new clients under bounded rules once `max_keys` is reached. `deny` keeps the \
          guarantee; `allow` admits them uncounted. Other modes evict counters.",
     )
     .default("deny")
     .to_json(|config| json!(config.limits.overflow))
-    .parse_with(overflow);
+    .parse_with(parse_overflow_policy);
 
-static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
+static IPV4_PREFIX_LEN: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
     .doc("IPv4 prefix length that identifies a client.")
     .default("32")
     .to_json(|config| json!(config.limits.ip_prefixes.v4))
-    .typed();
+    .into_typed_setting();
 
-static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
+static IPV6_PREFIX_LEN: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
     .doc("IPv6 [prefix length](client-ip.md#ipv6-and-cidr-prefixes) that identifies a client.")
     .default("64")
     .to_json(|config| json!(config.limits.ip_prefixes.v6))
-    .typed();
+    .into_typed_setting();
 
-static CLIENT_NAME_BYTES: Setting<usize> = key("name_bytes", Bytes(0, 1024))
+static CLIENT_NAME_BYTES_MAX: Setting<usize> = key("name_bytes", Bytes(0, 1024))
     .doc("Bytes of each client identifier shown in the admin API, access log and traces. Use 0 if identifiers are secrets.")
     .default("128")
     .to_json(|config| json!(config.limits.name_bytes))
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static LIMITS: Settings = section(
     "limits",
     &[
-        MAX_KEYS.key,
+        TRACKED_KEYS_MAX.key,
         HEADER_STYLE.key,
         HIDE_HEADERS.key,
         EXPLAIN_DENIALS.key,
-        OVERFLOW_POLICY.key,
+        KEY_OVERFLOW_POLICY.key,
         key("snapshot", Object(&SNAPSHOT))
             .doc(
                 "[Persist counters](limits.md#persist-quotas-with-snapshots) with windows of an hour or \
@@ -89,9 +89,9 @@ pub(crate) static LIMITS: Settings = section(
             )
             .to_json(|config| json!(config.limits.snapshot.as_ref().map(SnapshotConfig::to_json)))
             .needs_restart(),
-        IPV4_PREFIX.key,
-        IPV6_PREFIX.key,
-        CLIENT_NAME_BYTES.key,
+        IPV4_PREFIX_LEN.key,
+        IPV6_PREFIX_LEN.key,
+        CLIENT_NAME_BYTES_MAX.key,
         key("exempt", List(&Text(&SELECTOR)))
             .doc("Clients [exempt](limits.md#exemptions) from all rules.")
             .to_json(|config| selectors_json(&config.limits.exempt)),
@@ -109,18 +109,18 @@ pub(crate) fn read(
 ) -> (LimitsConfig, GlobalSelectors, TableSizeOrigin) {
     let mut section = root.section("limits");
     let limits = LimitsConfig {
-        max_keys: section.read(&MAX_KEYS),
+        max_keys: section.read(&TRACKED_KEYS_MAX),
         headers: HeaderSettings {
             style: section.read(&HEADER_STYLE),
             hidden: section.read(&HIDE_HEADERS),
             explains_denials: section.read(&EXPLAIN_DENIALS),
         },
-        overflow: section.read(&OVERFLOW_POLICY),
+        overflow: section.read(&KEY_OVERFLOW_POLICY),
         ip_prefixes: IpPrefixes {
-            v4: section.read(&IPV4_PREFIX),
-            v6: section.read(&IPV6_PREFIX),
+            v4: section.read(&IPV4_PREFIX_LEN),
+            v6: section.read(&IPV6_PREFIX_LEN),
         },
-        name_bytes: section.read(&CLIENT_NAME_BYTES),
+        name_bytes: section.read(&CLIENT_NAME_BYTES_MAX),
         snapshot: snapshot::read(&mut section),
         exempt: Vec::new(),
         deny: Vec::new(),

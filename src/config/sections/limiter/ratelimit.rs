@@ -18,7 +18,7 @@ use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Enum, Ignored, Integer, List, Object, ObjectList, Text};
 use crate::sections::replication::sync::SYNC_MODES;
-use crate::text::scalars::{secret, socket_addr};
+use crate::text::scalars::{parse_secret, parse_socket_addr};
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .doc("Plaintext listen address. Requires `token` or `insecure` unless loopback.")
@@ -30,9 +30,9 @@ static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     )
     .to_json(|config| json!(config.ratelimit.listen))
     .needs_restart()
-    .parse_with(socket_addr);
+    .parse_with(parse_socket_addr);
 
-static TOKEN: Setting<String> = key("token", Text(&SECRET))
+static BEARER_TOKEN: Setting<String> = key("token", Text(&SECRET))
     .doc("Bearer token. Prefer the variable.")
     .flag("--ratelimit-token", "TOKEN")
     .help(
@@ -41,24 +41,24 @@ static TOKEN: Setting<String> = key("token", Text(&SECRET))
     )
     .to_json(|config| json!(config.ratelimit.token))
     .needs_restart()
-    .parse_with(secret);
+    .parse_with(parse_secret);
 
-static INSECURE: Setting<bool> = key("insecure", Boolean)
+static ALLOW_UNAUTHENTICATED: Setting<bool> = key("insecure", Boolean)
     .doc("Allow unauthenticated access beyond loopback. Anyone who reaches the port can exhaust limits.")
     .default("false")
-    .to_json(|config| if_configured(config, config.ratelimit.insecure.into()))
-    .typed();
+    .to_json(|config| null_unless_configured(config, config.ratelimit.insecure.into()))
+    .into_typed_setting();
 
-pub(crate) static RATELIMIT: Settings = section(
+pub(crate) static RATELIMIT_SERVICE_SECTION: Settings = section(
     "ratelimit",
     &[
         LISTEN.key,
-        TOKEN.key,
-        INSECURE.key,
+        BEARER_TOKEN.key,
+        ALLOW_UNAUTHENTICATED.key,
         key("domains", ObjectList(&DOMAIN))
             .doc("Limits in [envoyproxy/ratelimit format](ratelimit-service.md#envoy).")
             .to_json(|config| {
-                if_configured(
+                null_unless_configured(
                     config,
                     config
                         .ratelimit
@@ -72,7 +72,7 @@ pub(crate) static RATELIMIT: Settings = section(
 );
 
 /// Returns `value`, or null if the rate limit service is not configured.
-fn if_configured(config: &Config, value: Value) -> Value {
+fn null_unless_configured(config: &Config, value: Value) -> Value {
     if config.ratelimit == RatelimitConfig::default() {
         return Value::Null;
     }
@@ -92,17 +92,17 @@ static DOMAIN: Settings = section(
 pub(crate) static SHADOW_MODE: Setting<bool> = key("shadow_mode", Boolean)
     .doc("Count and report without denying.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static QUOTA_MODE: Setting<bool> = key("quota_mode", Boolean)
     .doc("Deny a gRPC call only when all of its limits in quota mode are exceeded.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static SHARE_THRESHOLD: Setting<bool> = key("share_threshold", Boolean)
     .doc("Count all values that match the wildcard together.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static DESCRIPTOR: Settings = section(
     "descriptor",
@@ -112,7 +112,7 @@ static DESCRIPTOR: Settings = section(
             .doc("Entry value; `*` matches any text.")
             .default_doc("any unmatched value"),
         key("windows", List(&Text(&WINDOW_LIMIT))).doc("Limits for descriptors ending with this entry."),
-        key("rate_limit", Object(&RATE_LIMIT)).doc("Single-window alternative to `windows`."),
+        key("rate_limit", Object(&DESCRIPTOR_LIMIT_SECTION)).doc("Single-window alternative to `windows`."),
         key("mode", Enum(SYNC_MODES))
             .doc("Per-descriptor sync mode.")
             .default_doc("`sync.mode`"),
@@ -130,14 +130,14 @@ static DESCRIPTOR: Settings = section(
 pub(crate) static UNLIMITED: Setting<bool> = key("unlimited", Boolean)
     .doc("Apply no limit, and report that to callers.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static REQUESTS_PER_UNIT: Setting<u64> = key("requests_per_unit", Integer(0, 1_000_000_000_000))
     .doc("Limit; 0 denies everything.")
     .default_doc("required unless unlimited")
-    .typed();
+    .into_typed_setting();
 
-static RATE_LIMIT: Settings = section(
+static DESCRIPTOR_LIMIT_SECTION: Settings = section(
     "rate_limit",
     &[
         UNLIMITED.key,
@@ -149,11 +149,12 @@ static RATE_LIMIT: Settings = section(
         .default_doc("required unless unlimited"),
         REQUESTS_PER_UNIT.key,
         key("name", Text(&DESCRIPTOR_TEXT)).doc("Limit name returned to callers."),
-        key("replaces", ObjectList(&REPLACES)).doc("Limits to skip for a request that matches this one."),
+        key("replaces", ObjectList(&REPLACED_LIMIT_SECTION))
+            .doc("Limits to skip for a request that matches this one."),
     ],
 );
 
-static REPLACES: Settings = section(
+static REPLACED_LIMIT_SECTION: Settings = section(
     "replaces",
     &[key("name", Text(&DESCRIPTOR_TEXT))
         .doc("Name of the replaced limit.")
@@ -168,9 +169,9 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> RatelimitConfig {
     let mut section = root.section("ratelimit");
-    let listen = section.optional_spanned(&LISTEN);
-    let token = section.optional_spanned(&TOKEN);
-    let insecure = section.read(&INSECURE);
+    let listen = section.read_optional_spanned(&LISTEN);
+    let token = section.read_optional_spanned(&BEARER_TOKEN);
+    let insecure = section.read(&ALLOW_UNAUTHENTICATED);
     if let Some(listen) = &listen {
         for (owner, addresses) in taken {
             if addresses

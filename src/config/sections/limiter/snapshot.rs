@@ -12,20 +12,20 @@ use crate::schema::forms::FILE_PATH;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Duration as Between, Text};
-use crate::sections::syntax::path;
+use crate::sections::syntax::parse_file_path;
 
 static PATH: Setting<PathBuf> = key("path", Text(&FILE_PATH))
     .doc("Snapshot file; one per node.")
     .required()
     .flag("--snapshot", "FILE")
     .help("Snapshot file that persists long-window counters across a full cluster restart; one per node")
-    .parse_with(path);
+    .parse_with(parse_file_path);
 
 static INTERVAL: Setting<Duration> = key("interval", Between("1s", "1day"))
     .doc("Write interval. Also written at shutdown.")
     // Bounds the counts that a power failure loses. Writing a million counts takes about a second.
     .default("1m")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static SNAPSHOT: Settings = section("snapshot", &[PATH.key, INTERVAL.key]);
 
@@ -36,7 +36,7 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
     if is_given {
         section.require("path", "set it to a file on persistent storage");
     }
-    let file = section.optional_spanned(&PATH);
+    let file = section.read_optional_spanned(&PATH);
     let interval = section.read(&INTERVAL);
     section.finish();
     file.map(|file| SnapshotConfig {
@@ -47,7 +47,7 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
 
 /// Rejects rules in local mode whose counters a snapshot cannot restore. With `sync.audit`, replicated counts belong to the
 /// previous incarnation after a restart, and local mode enforces only the current one's.
-pub(crate) fn check_restorable(
+pub(crate) fn check_snapshot_restorable(
     at: &Location,
     limits: &LimitsConfig,
     sync: &SyncConfig,

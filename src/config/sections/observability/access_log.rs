@@ -9,7 +9,7 @@ use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Bytes, Enum, Fraction, Text};
 use crate::schema::values::fraction;
-use crate::sections::syntax::path;
+use crate::sections::syntax::parse_file_path;
 use crate::text::scalars::{BadValue, bool_to_on_off, fail, sanitize_for_message};
 
 const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
@@ -22,7 +22,7 @@ static FORMAT: Setting<Option<AccessLogFormat>> = key("format", Enum(&["off", "j
     .doc("[Access log](access-log.md) format. Entries are written when the response ends.")
     .default("off")
     .to_json(|config| format_name(config.access_log.format).into())
-    .parse_with(format);
+    .parse_with(parse_format);
 
 static PATH: Setting<AccessLogPath> = key("path", AnyOf(&[Enum(&["stdout", "stderr"]), Text(&FILE_PATH)]))
     .doc("Destination. Files are appended to.")
@@ -34,14 +34,14 @@ static SAMPLE_RATE: Setting<u32> = key("sample", Fraction(1, 1000))
     .doc("Fraction of requests logged.")
     .default("1")
     .to_json(|config| fraction(config.access_log.sample_permille).into())
-    .typed();
+    .into_typed_setting();
 
 static FIELD_BYTES_MAX: Setting<usize> = key("text_bytes", Bytes(0, 16_384))
     .doc("Maximum logged length of host, path, user agent and referer. 0 omits them.")
     // Fits most URLs and user agents, and keeps a flood of long ones from filling the disk.
     .default("1024")
     .to_json(|config| json!(config.access_log.text_bytes))
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static ACCESS_LOG: Settings = section(
     "access_log",
@@ -61,7 +61,7 @@ pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
     config
 }
 
-pub(crate) fn format(text: &str) -> Result<Option<AccessLogFormat>, BadValue> {
+pub(crate) fn parse_format(text: &str) -> Result<Option<AccessLogFormat>, BadValue> {
     let names = FORMATS.map(|(name, _)| name);
     let known = FORMATS.iter().find(|(name, _)| *name == bool_to_on_off(text));
     known.map_or_else(
@@ -81,7 +81,7 @@ fn parse_destination(text: &str) -> Result<AccessLogPath, BadValue> {
     match text {
         "stdout" => Ok(AccessLogPath::Stdout),
         "stderr" => Ok(AccessLogPath::Stderr),
-        _ => path(text).map(AccessLogPath::File),
+        _ => parse_file_path(text).map(AccessLogPath::File),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::schema::forms::LOG_FILTER;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Text};
-use crate::sections::syntax::log_filter;
+use crate::sections::syntax::parse_log_filter;
 
 static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
     .doc(
@@ -22,25 +22,25 @@ static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
          is treated as debug",
     )
     .to_json(|config| json!(config.log.filter))
-    .parse_with(log_filter);
+    .parse_with(parse_log_filter);
 
-static JSON: Setting<bool> = key("json", Boolean)
+static USE_JSON_FORMAT: Setting<bool> = key("json", Boolean)
     .doc("Log JSON lines.")
     .default("false")
     .flag("--log-json", "BOOL")
     .help("Write logs as JSON, one object per line")
     .to_json(|config| json!(config.log.json))
     .needs_restart()
-    .typed();
+    .into_typed_setting();
 
-pub(crate) static LOG: Settings = section("log", &[FILTER.key, JSON.key]);
+pub(crate) static LOG: Settings = section("log", &[FILTER.key, USE_JSON_FORMAT.key]);
 
 /// Reads the section `log`.
 pub(crate) fn read(root: &mut Section<'_>) -> LogConfig {
     let mut section = root.section("log");
     let log = LogConfig {
         filter: section.read(&FILTER),
-        json: section.read(&JSON),
+        json: section.read(&USE_JSON_FORMAT),
     };
     section.finish();
     log

@@ -8,7 +8,7 @@ use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Fraction, Text};
 use crate::schema::values::fraction;
-use crate::sections::syntax::target;
+use crate::sections::syntax::parse_target;
 use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 static ENDPOINT: Setting<String> = key("endpoint", Text(&COLLECTOR_URL))
@@ -24,7 +24,7 @@ static SAMPLE_RATE: Setting<u32> = key("sample", Fraction(0, 1000))
     .doc("Sampling ratio. A trusted proxy's sampling decision takes precedence.")
     .default("0.01")
     .to_json(|config| fraction(config.tracing.sample_permille).into())
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static TRACING: Settings = section("tracing", &[ENDPOINT.key, SAMPLE_RATE.key]);
 
@@ -32,7 +32,7 @@ pub(crate) static TRACING: Settings = section("tracing", &[ENDPOINT.key, SAMPLE_
 pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
     let mut section = root.section("tracing");
     let config = TracingConfig {
-        endpoint: section.optional(&ENDPOINT),
+        endpoint: section.read_optional(&ENDPOINT),
         sample_permille: section.read(&SAMPLE_RATE),
     };
     section.finish();
@@ -40,7 +40,7 @@ pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
 }
 
 fn parse_collector_url(text: &str) -> Result<String, BadValue> {
-    if target(text)?.tls {
+    if parse_target(text)?.tls {
         let shown = sanitize_for_message(text);
         let problem = format!("cannot export spans to `{shown}`: TLS is not supported");
         let remedy = "export to a local OpenTelemetry collector over `http://`";

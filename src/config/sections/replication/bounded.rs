@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use serde_json::json;
-use weir_rules::{NoSharePolicy, token_wait};
+use weir_rules::{NoSharePolicy, token_wait_timeout};
 
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::model::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Boolean, Duration as Between, Enum, Integer};
-use crate::text::format::{duration_or, text};
+use crate::text::format::{duration_json_or, text};
 use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 impl BoundedConfig {
@@ -18,26 +18,26 @@ impl BoundedConfig {
     #[must_use]
     pub fn wait_at(&self, round_trip: Duration) -> Duration {
         if self.wait_follows_round_trip {
-            token_wait(self.wait, round_trip)
+            token_wait_timeout(self.wait, round_trip)
         } else {
             self.wait
         }
     }
 }
 
-static CLOCK_SKEW: Setting<Duration> = key("skew", Between("1ms", "1h"))
+static ASSUMED_CLOCK_SKEW_MAX: Setting<Duration> = key("skew", Between("1ms", "1h"))
     .doc(
         "Maximum clock skew that the guarantee assumes; at most `sync.max_clock_skew`. A starting node \
          waits this long for its first allowance.",
     )
     .default_doc("`1s`, capped at `sync.max_clock_skew`")
     .to_json(|config| text(config.bounded.skew).into())
-    .typed();
+    .into_typed_setting();
 
 /// The default clock skew, many times what NTP allows. A starting node waits this long for its first share.
-const DEFAULT_SKEW: Duration = Duration::from_secs(1);
+const DEFAULT_CLOCK_SKEW: Duration = Duration::from_secs(1);
 
-static TOKEN_WAIT: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Between("0s", "10s")]))
+static TOKEN_WAIT_MAX: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Between("0s", "10s")]))
     .doc(
         "Maximum wait for allowance from peers; `0s` disables waiting. `auto` is 20 ms plus four round trips to the \
          slowest peer, at most 2 s. Ends early if no node has any. The queue holds 256 requests per counter, \
@@ -46,9 +46,9 @@ static TOKEN_WAIT: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"
     .default("auto")
     .to_json(|config| {
         let bounded = &config.bounded;
-        duration_or((!bounded.wait_follows_round_trip).then_some(bounded.wait), "auto")
+        duration_json_or((!bounded.wait_follows_round_trip).then_some(bounded.wait), "auto")
     })
-    .typed();
+    .into_typed_setting();
 
 /// The base wait for tokens. It covers scheduling delays and a retransmission, and is short compared with upstream latency.
 const TOKEN_WAIT_BASE: Duration = Duration::from_millis(20);
@@ -62,7 +62,7 @@ static MIN_ROSTER_SIZE: Setting<u32> = key("min_roster", Integer(1, 1000))
     .default_doc("majority of this node, `cluster.seeds` and `cluster.dns` results")
     // If the value depends on DNS results, it is not known yet.
     .to_json(|config| json!((!config.bounded.min_roster_by_dns).then_some(config.bounded.min_roster)))
-    .typed();
+    .into_typed_setting();
 
 static FORGET_MEMBER_AFTER: Setting<Option<Duration>> = key(
     "forget_after",
@@ -73,17 +73,17 @@ static FORGET_MEMBER_AFTER: Setting<Option<Duration>> = key(
      partition lasts longer.",
 )
 .default("never")
-.to_json(|config| duration_or(config.bounded.forget_after, "never"))
-.typed();
+.to_json(|config| duration_json_or(config.bounded.forget_after, "never"))
+.into_typed_setting();
 
-static STRICT_START: Setting<bool> = key("strict_start", Boolean)
+static FIRST_NODE_AWAITS_WINDOW: Setting<bool> = key("strict_start", Boolean)
     .doc(
         "With `min_roster: 1`, make the first node wait for the next window. Otherwise it may reuse \
          allowance spent before a crash.",
     )
     .default("false")
     .to_json(|config| json!(config.bounded.strict_start))
-    .typed();
+    .into_typed_setting();
 
 static NO_SHARE_POLICY: Setting<NoSharePolicy> = key("when_without_share", Enum(NO_SHARE_POLICIES))
     .doc(
@@ -98,7 +98,7 @@ static ALLOW_LONG_WINDOWS: Setting<bool> = key("allow_long_windows", Boolean)
     .doc("Allow windows over one hour. A crashed node's allowance is lost until the window ends.")
     .default("false")
     .to_json(|config| json!(config.bounded.allow_long_windows))
-    .typed();
+    .into_typed_setting();
 
 static RETIRE_ON_RESTART: Setting<bool> = key("retire_on_restart", Boolean)
     .doc(
@@ -107,16 +107,16 @@ static RETIRE_ON_RESTART: Setting<bool> = key("retire_on_restart", Boolean)
     )
     .default("false")
     .to_json(|config| json!(config.bounded.retire_on_restart))
-    .typed();
+    .into_typed_setting();
 
-pub(crate) static BOUNDED: Settings = section(
+pub(crate) static BOUNDED_MODE_SECTION: Settings = section(
     "bounded",
     &[
-        CLOCK_SKEW.key,
-        TOKEN_WAIT.key,
+        ASSUMED_CLOCK_SKEW_MAX.key,
+        TOKEN_WAIT_MAX.key,
         MIN_ROSTER_SIZE.key,
         FORGET_MEMBER_AFTER.key,
-        STRICT_START.key,
+        FIRST_NODE_AWAITS_WINDOW.key,
         NO_SHARE_POLICY.key,
         ALLOW_LONG_WINDOWS.key,
         RETIRE_ON_RESTART.key,
@@ -131,7 +131,7 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> BoundedConfig {
     let mut section = root.section("bounded");
-    let skew = section.optional_spanned(&CLOCK_SKEW);
+    let skew = section.read_optional_spanned(&ASSUMED_CLOCK_SKEW_MAX);
     if let Some(found) = skew.as_ref().filter(|found| found.value > sync.max_clock_skew) {
         let problem = format!(
             "`{}` exceeds `sync.max_clock_skew` ({}), beyond which counter updates are rejected",
@@ -140,16 +140,16 @@ pub(crate) fn read(
         );
         report.error(&found.at, problem, "lower it, or raise `sync.max_clock_skew`");
     }
-    let wait = section.read(&TOKEN_WAIT);
-    let min_roster = section.optional_spanned(&MIN_ROSTER_SIZE);
+    let wait = section.read(&TOKEN_WAIT_MAX);
+    let min_roster = section.read_optional_spanned(&MIN_ROSTER_SIZE);
     let bounded = BoundedConfig {
-        skew: skew.map_or(DEFAULT_SKEW.min(sync.max_clock_skew), |found| found.value),
+        skew: skew.map_or(DEFAULT_CLOCK_SKEW.min(sync.max_clock_skew), |found| found.value),
         wait: wait.unwrap_or(TOKEN_WAIT_BASE),
         wait_follows_round_trip: wait.is_none(),
         min_roster_by_dns: min_roster.is_none() && !cluster.dns.is_empty(),
         min_roster: min_roster.map_or_else(|| seed_majority(cluster), |found| found.value),
         forget_after: section.read(&FORGET_MEMBER_AFTER),
-        strict_start: section.read(&STRICT_START),
+        strict_start: section.read(&FIRST_NODE_AWAITS_WINDOW),
         when_without_share: section.read(&NO_SHARE_POLICY),
         allow_long_windows: section.read(&ALLOW_LONG_WINDOWS),
         retire_on_restart: section.read(&RETIRE_ON_RESTART),

@@ -9,13 +9,18 @@ use serde_json::json;
 use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::model::replication::ClusterConfig;
 use crate::model::surroundings::HostInfo;
-use crate::schema::forms::{ADDRESS, CLUSTER_ID, DISCOVERY_NAME, FILE_PATH, PEER_ADDRESS, SECRET, SEED};
+use crate::schema::forms::{
+    ADDRESS, CLUSTER_ID, DISCOVERY_DNS_NAME, FILE_PATH, PEER_ADDRESS, SECRET, SEED_ADDRESS,
+};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Duration as Between, List, Text};
-use crate::sections::syntax::{cluster_id, discovery_name, multiline_secret, path, peer_addr, seed};
+use crate::sections::syntax::{
+    parse_cluster_id, parse_discovery_name, parse_file_path, parse_multiline_secret, parse_peer_addr,
+    parse_seed,
+};
 use crate::text::format::text;
-use crate::text::scalars::{secret, socket_addr};
+use crate::text::scalars::{parse_secret, parse_socket_addr};
 
 static ID: Setting<String> = key("id", Text(&CLUSTER_ID))
     .doc("Cluster ID. Nodes with another ID are rejected. Changing it resets all counters.")
@@ -24,7 +29,7 @@ static ID: Setting<String> = key("id", Text(&CLUSTER_ID))
     .flag("--cluster-id", "ID")
     .help("Cluster ID, 1 to 64 bytes; nodes with a different ID are rejected")
     .to_json(|config| json!(config.cluster.id))
-    .parse_with(cluster_id);
+    .parse_with(parse_cluster_id);
 
 static GOSSIP_ADDRESS: Setting<SocketAddr> = key("gossip", Text(&ADDRESS))
     .doc(
@@ -36,7 +41,7 @@ static GOSSIP_ADDRESS: Setting<SocketAddr> = key("gossip", Text(&ADDRESS))
     .flag("--gossip", "ADDR:PORT")
     .help("UDP address for gossip; requires a gossip key unless it is a loopback address")
     .to_json(|config| json!(config.cluster.gossip))
-    .parse_with(socket_addr);
+    .parse_with(parse_socket_addr);
 
 static ADVERTISE_ADDRESS: Setting<SocketAddr> = key("advertise", Text(&PEER_ADDRESS))
     .doc(
@@ -50,9 +55,9 @@ static ADVERTISE_ADDRESS: Setting<SocketAddr> = key("advertise", Text(&PEER_ADDR
          address of the interface that routes to peers]",
     )
     .to_json(|config| json!(config.cluster.advertise))
-    .parse_with(peer_addr);
+    .parse_with(parse_peer_addr);
 
-static SEEDS: Setting<String> = key("seeds", List(&Text(&SEED)))
+static SEEDS: Setting<String> = key("seeds", List(&Text(&SEED_ADDRESS)))
     .doc(
         "Static peer discovery; one reachable seed is enough. List all nodes on every node, so that each \
          can rejoin after a restart.",
@@ -63,9 +68,9 @@ static SEEDS: Setting<String> = key("seeds", List(&Text(&SEED)))
          on every node (its own address is allowed)",
     )
     .to_json(|config| json!(config.cluster.seeds))
-    .parse_with(seed);
+    .parse_with(parse_seed);
 
-static DNS: Setting<String> = key("dns", List(&Text(&DISCOVERY_NAME)))
+static DNS_DISCOVERY_NAMES: Setting<String> = key("dns", List(&Text(&DISCOVERY_DNS_NAME)))
     .doc(
         "DNS names for [peer discovery](operations.md#peer-discovery), such as a headless Service; \
          combinable with `seeds`. Uses SRV records, otherwise A and AAAA with `PORT`.",
@@ -76,9 +81,9 @@ static DNS: Setting<String> = key("dns", List(&Text(&DISCOVERY_NAME)))
          records override PORT",
     )
     .to_json(|config| json!(config.cluster.dns))
-    .parse_with(discovery_name);
+    .parse_with(parse_discovery_name);
 
-static KEY_FILE: Setting<PathBuf> = key("key_file", Text(&FILE_PATH))
+static GOSSIP_KEY_FILE: Setting<PathBuf> = key("key_file", Text(&FILE_PATH))
     .doc("Gossip keys from `weir keygen`. Without keys, gossip is unencrypted.")
     .flag("--gossip-key-file", "FILE")
     .help(
@@ -86,14 +91,14 @@ static KEY_FILE: Setting<PathBuf> = key("key_file", Text(&FILE_PATH))
          WEIR_GOSSIP_KEY [default: none, gossip is unencrypted]",
     )
     .to_json(|config| json!(config.cluster.key_file))
-    .parse_with(path);
+    .parse_with(parse_file_path);
 
 static GOSSIP_KEY: Setting<String> = key("key", Text(&SECRET))
     .doc("Gossip keys, in the key file format.")
     .env_var("WEIR_GOSSIP_KEY")
     .env_only()
     .to_json(|config| json!(config.cluster.key))
-    .parse_with(multiline_secret);
+    .parse_with(parse_multiline_secret);
 
 static INSECURE_GOSSIP: Setting<bool> = key("insecure_gossip", Boolean)
     .doc("Allow unencrypted gossip beyond loopback. Anyone who reaches the port can change limits and counters.")
@@ -101,16 +106,16 @@ static INSECURE_GOSSIP: Setting<bool> = key("insecure_gossip", Boolean)
     .flag("--insecure-gossip", "BOOL")
     .help("Allow unencrypted gossip on a non-loopback address")
     .to_json(|config| json!(config.cluster.insecure_gossip))
-    .typed();
+    .into_typed_setting();
 
-static IDENTITY_SECRET: Setting<String> = key("identity_secret", Text(&SECRET))
+static IDENTITY_HASH_SECRET: Setting<String> = key("identity_secret", Text(&SECRET))
     .doc(
         "Long random secret for hashing client identities; independent of gossip key rotation. Without \
          it, anyone who knows `cluster.id` can compute the hashes.",
     )
     .env_var("WEIR_IDENTITY_SECRET")
     .to_json(|config| json!(config.cluster.identity_secret))
-    .parse_with(secret);
+    .parse_with(parse_secret);
 
 static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms", "1m"))
     .doc("Membership gossip interval. Does not affect counters.")
@@ -119,7 +124,7 @@ static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms
     .flag("--gossip-interval", "DURATION")
     .help("Interval between membership gossip rounds")
     .to_json(|config| text(config.cluster.gossip_interval).into())
-    .typed();
+    .into_typed_setting();
 
 static JOIN_GRACE: Setting<Duration> = key("join_grace", Between("0s", "5m"))
     .doc(
@@ -131,7 +136,7 @@ static JOIN_GRACE: Setting<Duration> = key("join_grace", Between("0s", "5m"))
     .flag("--join-grace", "DURATION")
     .help("Time to wait for a peer at startup before counting alone")
     .to_json(|config| text(config.cluster.join_grace).into())
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static CLUSTER: Settings = section(
     "cluster",
@@ -140,11 +145,11 @@ pub(crate) static CLUSTER: Settings = section(
         GOSSIP_ADDRESS.key,
         ADVERTISE_ADDRESS.key,
         SEEDS.key,
-        DNS.key,
-        KEY_FILE.key,
+        DNS_DISCOVERY_NAMES.key,
+        GOSSIP_KEY_FILE.key,
         GOSSIP_KEY.key,
         INSECURE_GOSSIP.key,
-        IDENTITY_SECRET.key,
+        IDENTITY_HASH_SECRET.key,
         GOSSIP_INTERVAL.key,
         JOIN_GRACE.key,
     ],
@@ -154,14 +159,14 @@ pub(crate) static CLUSTER: Settings = section(
 pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollector) -> ClusterConfig {
     let mut section = root.section("cluster");
     let id = section.read(&ID);
-    let gossip = section.optional_spanned(&GOSSIP_ADDRESS);
-    let advertise = section.optional_spanned(&ADVERTISE_ADDRESS);
-    let seeds = section.list(&SEEDS);
-    let dns = section.list(&DNS);
-    let key_file = section.optional_spanned(&KEY_FILE);
-    let key = section.optional_spanned(&GOSSIP_KEY);
+    let gossip = section.read_optional_spanned(&GOSSIP_ADDRESS);
+    let advertise = section.read_optional_spanned(&ADVERTISE_ADDRESS);
+    let seeds = section.read_list(&SEEDS);
+    let dns = section.read_list(&DNS_DISCOVERY_NAMES);
+    let key_file = section.read_optional_spanned(&GOSSIP_KEY_FILE);
+    let key = section.read_optional_spanned(&GOSSIP_KEY);
     let insecure_gossip = section.read(&INSECURE_GOSSIP);
-    let identity_secret = section.optional_spanned(&IDENTITY_SECRET);
+    let identity_secret = section.read_optional_spanned(&IDENTITY_HASH_SECRET);
     let gossip_interval = section.read(&GOSSIP_INTERVAL);
     let join_grace = section.read(&JOIN_GRACE);
     if let Some(key) = &key {

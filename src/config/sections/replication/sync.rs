@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use serde_json::json;
-use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, SendThresholds, SyncMode};
+use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, GossipSendThresholds, SyncMode};
 
 use crate::model::replication::SyncConfig;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Bytes, Duration as Between, Enum, Fraction, Integer};
 use crate::schema::values::fraction;
-use crate::sections::syntax::sync_mode;
+use crate::sections::syntax::parse_sync_mode;
 use crate::text::format::text;
 
 /// The names of the sync modes.
@@ -29,7 +29,7 @@ static MODE: Setting<SyncMode> = key("mode", Enum(SYNC_MODES))
          the limit; configured in the `bounded` section of the file)",
     )
     .to_json(|config| json!(config.sync.mode))
-    .parse_with(sync_mode);
+    .parse_with(parse_sync_mode);
 
 static TICK_INTERVAL: Setting<Duration> = key("tick", Between("5ms", "10s"))
     .doc("Gossip interval for non-urgent counter updates. Updates near a limit are sent immediately.")
@@ -39,31 +39,31 @@ static TICK_INTERVAL: Setting<Duration> = key("tick", Between("5ms", "10s"))
     .flag("--tick", "DURATION")
     .help("Gossip interval for non-urgent counter updates")
     .to_json(|config| text(config.sync.tick).into())
-    .typed();
+    .into_typed_setting();
 
-static URGENT_FRACTION: Setting<u32> = key("alpha", Fraction(1, 999))
+static URGENT_UPDATE_THRESHOLD_PERMILLE: Setting<u32> = key("alpha", Fraction(1, 999))
     .doc(
         "An update is urgent when unsent hits reach this fraction of the remaining limit, divided by the \
          node count. Lower values send more often.",
     )
-    // `SendThresholds` explains this default.
+    // `GossipSendThresholds` explains this default.
     .default("0.2")
     .flag("--alpha", "SHARE")
     .help("Fraction of the remaining limit, per node, at which an update is urgent; 0.001 to 0.999")
     .to_json(|config| fraction(config.sync.significance.alpha_permille).into())
-    .typed();
+    .into_typed_setting();
 
-static SUPPRESSED_FRACTION: Setting<u32> = key("epsilon", Fraction(0, 500))
+static UPDATE_SUPPRESSION_THRESHOLD_PERMILLE: Setting<u32> = key("epsilon", Fraction(0, 500))
     .doc(
         "Counts below this fraction of the limit, divided by the node count, are not sent while far from \
          the limit. 0 sends all.",
     )
-    // `SendThresholds` explains this default.
+    // `GossipSendThresholds` explains this default.
     .default("0.01")
     .flag("--epsilon", "SHARE")
     .help("Fraction of the limit, per node, below which counts far from the limit are not sent; 0 to 0.5")
     .to_json(|config| fraction(config.sync.significance.epsilon_permille).into())
-    .typed();
+    .into_typed_setting();
 
 static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
     .doc(
@@ -75,9 +75,9 @@ static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
     .flag("--min-replicas", "N")
     .help("Minimum number of nodes assumed when deciding how early to send updates")
     .to_json(|config| json!(config.sync.min_replicas))
-    .typed();
+    .into_typed_setting();
 
-static DATAGRAM_BYTES: Setting<usize> = key("datagram_bytes", Bytes(512, 65_000))
+static DATAGRAM_BYTES_MAX: Setting<usize> = key("datagram_bytes", Bytes(512, 65_000))
     .doc(
         "Maximum UDP datagram size. The default avoids fragmentation at the minimum IPv6 MTU. Counter \
          updates use at most 21,845 bytes.",
@@ -87,7 +87,7 @@ static DATAGRAM_BYTES: Setting<usize> = key("datagram_bytes", Bytes(512, 65_000)
     .flag("--datagram-bytes", "BYTES")
     .help("Maximum gossip datagram size in bytes, 512 to 65000")
     .to_json(|config| json!(config.sync.datagram_bytes))
-    .typed();
+    .into_typed_setting();
 
 static FRAME_VERSION: Setting<u8> = key(
     "frame_version",
@@ -101,7 +101,7 @@ static FRAME_VERSION: Setting<u8> = key(
 .flag("--frame-version", "VERSION")
 .help("Highest gossip frame version to use if every peer supports it, 1 to 5")
 .to_json(|config| json!(config.sync.frame_version))
-.typed();
+.into_typed_setting();
 
 static MAX_CLOCK_SKEW: Setting<Duration> = key("max_clock_skew", Between("1ms", "1h"))
     .doc("Counter updates for windows further in the past or future are rejected.")
@@ -110,7 +110,7 @@ static MAX_CLOCK_SKEW: Setting<Duration> = key("max_clock_skew", Between("1ms", 
     .flag("--max-clock-skew", "DURATION")
     .help("Reject counter updates for windows further than this in the past or future")
     .to_json(|config| text(config.sync.max_clock_skew).into())
-    .typed();
+    .into_typed_setting();
 
 static AUDIT_LOCAL_MODE: Setting<bool> = key("audit", Boolean)
     .doc(
@@ -119,7 +119,7 @@ static AUDIT_LOCAL_MODE: Setting<bool> = key("audit", Boolean)
     )
     .default("false")
     .to_json(|config| json!(config.sync.audit))
-    .typed();
+    .into_typed_setting();
 
 static LEASE_WAIT_MAX: Setting<Duration> = key("confirmation_wait", Between("0s", "10s"))
     .doc(
@@ -131,17 +131,17 @@ static LEASE_WAIT_MAX: Setting<Duration> = key("confirmation_wait", Between("0s"
     .flag("--confirmation-wait", "DURATION")
     .help("Maximum time a request waits for a lease in gossip mode; 0s disables waiting")
     .to_json(|config| text(config.sync.confirmation_wait).into())
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static SYNC: Settings = section(
     "sync",
     &[
         MODE.key,
         TICK_INTERVAL.key,
-        URGENT_FRACTION.key,
-        SUPPRESSED_FRACTION.key,
+        URGENT_UPDATE_THRESHOLD_PERMILLE.key,
+        UPDATE_SUPPRESSION_THRESHOLD_PERMILLE.key,
         MIN_REPLICAS.key,
-        DATAGRAM_BYTES.key,
+        DATAGRAM_BYTES_MAX.key,
         FRAME_VERSION.key,
         MAX_CLOCK_SKEW.key,
         AUDIT_LOCAL_MODE.key,
@@ -156,12 +156,12 @@ pub(crate) fn read(root: &mut Section<'_>) -> SyncConfig {
         audit: section.read(&AUDIT_LOCAL_MODE),
         mode: section.read(&MODE),
         tick: section.read(&TICK_INTERVAL),
-        significance: SendThresholds {
-            alpha_permille: section.read(&URGENT_FRACTION),
-            epsilon_permille: section.read(&SUPPRESSED_FRACTION),
+        significance: GossipSendThresholds {
+            alpha_permille: section.read(&URGENT_UPDATE_THRESHOLD_PERMILLE),
+            epsilon_permille: section.read(&UPDATE_SUPPRESSION_THRESHOLD_PERMILLE),
         },
         min_replicas: section.read(&MIN_REPLICAS),
-        datagram_bytes: section.read(&DATAGRAM_BYTES),
+        datagram_bytes: section.read(&DATAGRAM_BYTES_MAX),
         frame_version: section.read(&FRAME_VERSION),
         max_clock_skew: section.read(&MAX_CLOCK_SKEW),
         confirmation_wait: section.read(&LEASE_WAIT_MAX),

@@ -2,7 +2,7 @@
 
 use weir_auth::HtpasswdUser;
 
-use super::values::single_line_message;
+use super::values::parse_single_line_message;
 use crate::model::routes::basic_auth::BasicAuth;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{BadValue, fail};
@@ -13,8 +13,10 @@ const USERS_MAX: usize = 10_000;
 impl BasicAuth {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
         section.require_elements("users", "add a line from `htpasswd -nB NAME`");
-        let realm = section.value_or("realm", single_line_message, "weir".to_owned());
-        let users = section.values_up_to("users", USERS_MAX, parse_user)?.value;
+        let realm = section.value_or("realm", parse_single_line_message, "weir".to_owned());
+        let users = section
+            .read_spanned_values_up_to("users", USERS_MAX, parse_user)?
+            .value;
         let mut users: Vec<_> = users.into_iter().map(|found| found.value).collect();
         // As in nginx, the first line for a name wins.
         users.sort_by(|a, b| a.name().cmp(b.name()));

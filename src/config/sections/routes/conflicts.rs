@@ -11,7 +11,7 @@ use crate::schema::forms::REDACTED;
 
 /// Reports each route that repeats a match for the same host and listener, and so is unreachable. Also checks the size limits
 /// of the route table. `at` is the location of the route list, and `locate` returns that of a route.
-pub(crate) fn report_ambiguous<'n>(
+pub(crate) fn report_ambiguous_routes<'n>(
     routes: &[RouteConfig],
     at: &Location,
     locate: impl Fn(&str) -> Option<&'n Location>,
@@ -23,7 +23,7 @@ pub(crate) fn report_ambiguous<'n>(
         report,
         at,
         pairs,
-        maxima::HOST_MATCHES,
+        maxima::HOST_MATCHES_MAX,
         "host and match combinations",
     );
     let triples = routes.iter().map(|route| pairs_of(route) * route.listeners.len());
@@ -32,16 +32,16 @@ pub(crate) fn report_ambiguous<'n>(
         report,
         at,
         triples,
-        maxima::LISTENER_MATCHES,
+        maxima::LISTENER_MATCHES_MAX,
         "listener, host and match combinations",
     );
-    let patterns = routes.iter().flat_map(patterns);
+    let patterns = routes.iter().flat_map(route_regexes);
     let patterns: HashMap<_, _> = patterns.map(|one| (one.as_str(), one.is_large())).collect();
     check_count(
         report,
         at,
         patterns.len(),
-        maxima::PATTERNS,
+        maxima::REGEXES_MAX,
         "regular expressions",
     );
     let large = patterns.values().filter(|is_large| **is_large).count();
@@ -49,13 +49,13 @@ pub(crate) fn report_ambiguous<'n>(
         report,
         at,
         large,
-        maxima::LARGE_PATTERNS,
+        maxima::LARGE_REGEXES_MAX,
         "large regular expressions",
     );
-    if pairs > maxima::HOST_MATCHES || triples > maxima::LISTENER_MATCHES {
+    if pairs > maxima::HOST_MATCHES_MAX || triples > maxima::LISTENER_MATCHES_MAX {
         return;
     }
-    let mut seen: HashMap<_, RoutesWithMatch<'_>> = HashMap::new();
+    let mut seen: HashMap<_, RoutesWithSameMatch<'_>> = HashMap::new();
     for route in routes {
         let any = ["any host".to_owned()];
         let hosts: Vec<String> = route.hosts.iter().map(|host| format!("`{host}`")).collect();
@@ -63,7 +63,7 @@ pub(crate) fn report_ambiguous<'n>(
             for one in &route.matches {
                 let match_key = describe_match(one, |text| format!("{text:?}"));
                 let owners = seen.entry((host.clone(), match_key)).or_default();
-                let Some(first) = owners.record(route) else {
+                let Some(first) = owners.insert_and_find_conflict(route) else {
                     continue;
                 };
                 let Some(at) = locate(&route.name) else { continue };
@@ -81,29 +81,29 @@ pub(crate) fn report_ambiguous<'n>(
 
 /// The routes that have the same match for the same host.
 #[derive(Default)]
-struct RoutesWithMatch<'r> {
+struct RoutesWithSameMatch<'r> {
     /// The route that has the match on all listeners.
-    all_listeners: Option<&'r str>,
+    route_on_all_listeners: Option<&'r str>,
     /// The routes that have the match on specific listeners, by listener name.
-    by_listener: BTreeMap<&'r str, &'r str>,
+    route_by_listener: BTreeMap<&'r str, &'r str>,
 }
 
-impl<'r> RoutesWithMatch<'r> {
+impl<'r> RoutesWithSameMatch<'r> {
     /// Records `route`. Returns a route, possibly the same one, that already had the match on one of its listeners.
-    fn record(&mut self, route: &'r RouteConfig) -> Option<&'r str> {
+    fn insert_and_find_conflict(&mut self, route: &'r RouteConfig) -> Option<&'r str> {
         if route.listeners.is_empty() {
-            let known = self.all_listeners.replace(&route.name);
-            return known.or_else(|| self.by_listener.values().next().copied());
+            let known = self.route_on_all_listeners.replace(&route.name);
+            return known.or_else(|| self.route_by_listener.values().next().copied());
         }
         let listeners = route.listeners.iter();
-        let known = listeners.filter_map(|listener| self.by_listener.insert(listener, &route.name));
+        let known = listeners.filter_map(|listener| self.route_by_listener.insert(listener, &route.name));
         // Consume the whole iterator, so that every listener is recorded even after a conflict.
-        known.fold(self.all_listeners, |first, known| first.or(Some(known)))
+        known.fold(self.route_on_all_listeners, |first, known| first.or(Some(known)))
     }
 }
 
 /// Returns the regular expressions that `route` uses to match or rewrite.
-fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
+fn route_regexes(route: &RouteConfig) -> Vec<&Pattern> {
     let mut patterns = Vec::new();
     for one in &route.matches {
         if let PathMatch::Regex(pattern) = &one.path {

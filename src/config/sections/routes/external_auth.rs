@@ -4,7 +4,7 @@ use http::Method;
 use http::uri::PathAndQuery;
 
 use super::policy_settings::EXTERNAL_AUTH_TIMEOUT;
-use super::values::{method, mutable_header};
+use super::values::{parse_method, parse_mutable_header_name};
 use crate::model::routes::external_auth::ExternalAuth;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::text::scalars::{BadValue, fail, parse_name};
@@ -22,10 +22,10 @@ impl ExternalAuth {
         let upstream = section.value("upstream", parse_name);
         upstreams.extend(upstream.clone());
         section.reject_null(&["copy_headers"]);
-        let copied = section.values("copy_headers", mutable_header);
+        let copied = section.values("copy_headers", parse_mutable_header_name);
         Some(Self {
-            path: section.value_or("path", path, PathAndQuery::from_static("/")),
-            method: section.value_or("method", method, Method::GET),
+            path: section.value_or("path", parse_path, PathAndQuery::from_static("/")),
+            method: section.value_or("method", parse_method, Method::GET),
             timeout: section.read(&EXTERNAL_AUTH_TIMEOUT),
             copy_headers: copied
                 .into_iter()
@@ -38,13 +38,13 @@ impl ExternalAuth {
     }
 }
 
-fn is_url_text(text: &str) -> bool {
+fn is_valid_url_text(text: &str) -> bool {
     text.len() <= URL_BYTES_MAX && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-pub(crate) fn path(text: &str) -> Result<PathAndQuery, BadValue> {
+pub(crate) fn parse_path(text: &str) -> Result<PathAndQuery, BadValue> {
     match text.parse() {
-        Ok(path) if text.starts_with('/') && !text.contains('#') && is_url_text(text) => Ok(path),
+        Ok(path) if text.starts_with('/') && !text.contains('#') && is_valid_url_text(text) => Ok(path),
         _ => fail("invalid path", "use a path such as `/oauth2/auth`"),
     }
 }
@@ -56,7 +56,7 @@ pub(crate) fn parse_sign_in_url(text: &str) -> Result<String, BadValue> {
     let is_url = ["/", "http://", "https://", "{scheme}://"]
         .iter()
         .any(|start| text.starts_with(start));
-    if is_url && is_url_text(text) && !rest.contains(['{', '}', '$']) {
+    if is_url && is_valid_url_text(text) && !rest.contains(['{', '}', '$']) {
         return Ok(text.to_owned());
     }
     let remedy = "use a URL or path; the placeholders are `{method}`, `{scheme}`, `{host}` and `{uri}`";

@@ -3,7 +3,7 @@
 use http::HeaderValue;
 use serde_json::{Map, Value, json};
 
-use crate::model::extensions::Extensions;
+use crate::model::extensions::ExtraRouteAndConsumerSettings;
 use crate::model::routes::changes::Changes;
 use crate::model::routes::route::{
     FixedResponse, Forward, Mirror, PathChange, PathMatch, Redirect, RouteAction, RouteConfig, RouteMatch,
@@ -48,7 +48,7 @@ impl RouteConfig {
         }
         // All upstreams of a route share these settings.
         if let Some(forward) = self.action.forwards().next() {
-            add_forward(&mut json, forward);
+            add_forward_json(&mut json, forward);
         }
         json
     }
@@ -104,7 +104,7 @@ fn forward_json(weight: u32, forward: &Forward) -> Value {
 }
 
 /// Adds the forwarding settings to `json`, except for the name of the upstream.
-fn add_forward(json: &mut Value, forward: &Forward) {
+fn add_forward_json(json: &mut Value, forward: &Forward) {
     json["request_headers"] = changes_json(&forward.headers, header_json);
     json["request_query"] = changes_json(&forward.query, |value| value.as_str().into());
     json["response_timeout"] = forward.response_timeout.map(text).into();
@@ -114,7 +114,7 @@ fn add_forward(json: &mut Value, forward: &Forward) {
     json["mirror"] = forward.mirrors.iter().map(mirror).collect();
     json["forwarded_prefix"] = forward.forwarded_prefix.then_some(true).into();
     let mut rewrite = Map::new();
-    add_path_change(&mut rewrite, forward.path.as_ref());
+    add_path_change_json(&mut rewrite, forward.path.as_ref());
     match &forward.host {
         UpstreamHost::Preserved => {}
         UpstreamHost::Target => json["preserve_host"] = false.into(),
@@ -127,7 +127,7 @@ fn add_forward(json: &mut Value, forward: &Forward) {
     }
 }
 
-fn add_path_change(json: &mut Map<String, Value>, change: Option<&PathChange>) {
+fn add_path_change_json(json: &mut Map<String, Value>, change: Option<&PathChange>) {
     let mut put = |key: &str, text: &str| json.insert(key.to_owned(), text.into());
     match change {
         None => {}
@@ -153,7 +153,7 @@ fn redirect_json(redirect: &Redirect) -> Value {
     );
     json.insert("host".to_owned(), redirect.host.as_deref().into());
     json.insert("port".to_owned(), redirect.port.into());
-    add_path_change(&mut json, redirect.path.as_ref());
+    add_path_change_json(&mut json, redirect.path.as_ref());
     json.into()
 }
 
@@ -194,7 +194,7 @@ fn header_json(value: &HeaderValue) -> Value {
     value.to_str().unwrap_or_default().into()
 }
 
-impl Extensions {
+impl ExtraRouteAndConsumerSettings {
     /// Returns the JSON of `route`.
     pub(crate) fn route_to_json(&self, route: &RouteConfig) -> Value {
         let mut json = route.to_json();

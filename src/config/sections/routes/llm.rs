@@ -51,8 +51,8 @@ impl LlmConfig {
         let include_usage = section.read(&LLM_INCLUDE_USAGE);
         section.finish();
         Some(Self {
-            include_usage,
-            models,
+            requests_stream_usage: include_usage,
+            upstreams_by_model: models,
         })
     }
 
@@ -62,7 +62,7 @@ impl LlmConfig {
         action: Option<RouteAction>,
         forward: &Forward,
     ) -> Option<RouteAction> {
-        let mut missing: BTreeSet<_> = self.models.values().collect();
+        let mut missing: BTreeSet<_> = self.upstreams_by_model.values().collect();
         for known in action.iter().flat_map(RouteAction::forwards) {
             missing.remove(&known.upstream);
         }

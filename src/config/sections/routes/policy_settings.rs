@@ -1,10 +1,10 @@
-//! Declares the policies and modifications that a route or `all_routes` can set.
+//! Declares the policies and modifications that a route or `read_route_defaults` can set.
 
 use std::time::Duration;
 
 use crate::schema::forms::{
-    COOKIE_ATTRIBUTES, CORS_ORIGIN, FIELD_NAME, HEADER_NAME, HTPASSWD_LINE, METHOD, NAME_REF, NETWORK,
-    PATH_AND_QUERY, PATTERN, REDACTED_VALUE, SIGN_IN_URL, SINGLE_LINE,
+    COOKIE_ATTRIBUTES, CORS_ORIGIN, HEADER_NAME, HEADER_OR_QUERY_NAME, HTPASSWD_LINE, IP_NETWORK, METHOD,
+    NAME_REF, PATH_AND_QUERY, REDACTED_VALUE, REGEX, SIGN_IN_URL, SINGLE_LINE,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
@@ -18,9 +18,9 @@ pub(crate) static BODY_BYTES_MAX: Setting<Option<u64>> = key(
 )
 .doc("Maximum request body size (413), capped by `proxy.body_bytes_max`.")
 .default("unlimited")
-.typed();
+.into_typed_setting();
 
-pub(crate) static POLICIES: Settings = section(
+pub(crate) static ROUTE_POLICIES_SECTION: Settings = section(
     "terms",
     &[
         key("auth", AnyOf(&[Enum(&["on", "off"]), Object(&AUTH)]))
@@ -37,13 +37,16 @@ pub(crate) static POLICIES: Settings = section(
         .doc("Issue a cookie for [session affinity](upstreams.md#session-affinity)."),
         key(
             "request_headers",
-            AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]),
+            AnyOf(&[Enum(&["off"]), Object(&HEADER_OR_QUERY_CHANGES)]),
         )
         .doc("Request [header changes](routing.md#modify-headers-and-query-parameters).")
-        .mark_forwarded(),
-        key("request_query", AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]))
-            .doc("Query parameter changes.")
-            .mark_forwarded(),
+        .mark_forwarded_upstream(),
+        key(
+            "request_query",
+            AnyOf(&[Enum(&["off"]), Object(&HEADER_OR_QUERY_CHANGES)]),
+        )
+        .doc("Query parameter changes.")
+        .mark_forwarded_upstream(),
         key(
             "response_headers",
             AnyOf(&[Enum(&["off"]), Object(&RESPONSE_CHANGES)]),
@@ -71,7 +74,7 @@ pub(crate) static POLICIES: Settings = section(
 pub(crate) static EXTERNAL_AUTH_TIMEOUT: Setting<Duration> = key("timeout", Between("1ms", "1m"))
     .doc("Subrequest timeout, including retries.")
     .default("5s")
-    .typed();
+    .into_typed_setting();
 
 static EXTERNAL_AUTH: Settings = section(
     "external_auth",
@@ -117,11 +120,11 @@ static SESSION_COOKIE: Settings = section(
     ],
 );
 
-pub(crate) static FIELD_CHANGES: Settings = section(
+pub(crate) static HEADER_OR_QUERY_CHANGES: Settings = section(
     "changes",
     &[
-        key("remove", List(&Text(&FIELD_NAME))).doc("Names to remove."),
-        key("rename", MapOf(&Text(&FIELD_NAME))).doc("Old name to new name."),
+        key("remove", List(&Text(&HEADER_OR_QUERY_NAME))).doc("Names to remove."),
+        key("rename", MapOf(&Text(&HEADER_OR_QUERY_NAME))).doc("Old name to new name."),
         key("replace", MapOf(&Text(&REDACTED_VALUE))).doc("Set if present."),
         key("default", MapOf(&Text(&REDACTED_VALUE))).doc("Set if absent."),
         key("set", MapOf(&Text(&REDACTED_VALUE))).doc("Set unconditionally."),
@@ -132,31 +135,31 @@ pub(crate) static FIELD_CHANGES: Settings = section(
 pub(crate) static MODIFY_ERROR_RESPONSES: Setting<bool> = key("always", Boolean)
     .doc("Also modify Weir's own error responses.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static RESPONSE_CHANGES: Settings =
-    section("response_changes", &[MODIFY_ERROR_RESPONSES.key]).with(&[&FIELD_CHANGES]);
+    section("response_changes", &[MODIFY_ERROR_RESPONSES.key]).with_keys_of(&[&HEADER_OR_QUERY_CHANGES]);
 
-pub(crate) static CORS_CREDENTIALS: Setting<bool> = key("credentials", Boolean)
+pub(crate) static CORS_ALLOW_CREDENTIALS: Setting<bool> = key("credentials", Boolean)
     .doc("Allow credentials. Requires explicit `origins`.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 /// The cache duration of a CORS preflight. No browser caches one for more than a day (Firefox), but longer times do no harm.
 pub(crate) static CORS_MAX_AGE: Setting<Duration> = key("max_age", Between("0s", "365days"))
     .doc("Preflight cache duration.")
     .default_doc("browser default")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static CORS_PRIVATE_NETWORK: Setting<bool> = key("private_network", Boolean)
     .doc("Allow Private Network Access.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static PREFLIGHT_CONTINUE: Setting<bool> = key("preflight_continue", Boolean)
     .doc("Forward preflights upstream.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static CORS: Settings = section(
     "cors",
@@ -174,7 +177,7 @@ static CORS: Settings = section(
             .doc("Allowed request headers.")
             .default_doc("as requested"),
         key("exposed_headers", List(&Text(&HEADER_NAME))).doc("Response headers exposed to scripts."),
-        CORS_CREDENTIALS.key,
+        CORS_ALLOW_CREDENTIALS.key,
         CORS_MAX_AGE.key,
         CORS_PRIVATE_NETWORK.key,
         PREFLIGHT_CONTINUE.key,
@@ -183,7 +186,7 @@ static CORS: Settings = section(
 
 static ORIGIN_PATTERN: Settings = section(
     "origin_pattern",
-    &[key("regex", Text(&PATTERN))
+    &[key("regex", Text(&REGEX))
         .doc("Must match the entire origin.")
         .required()],
 );
@@ -191,10 +194,10 @@ static ORIGIN_PATTERN: Settings = section(
 static IP_RESTRICTION: Settings = section(
     "ip_restriction",
     &[
-        key("allow", List(&Text(&NETWORK)))
+        key("allow", List(&Text(&IP_NETWORK)))
             .doc("Allowlist; must not be empty.")
             .default_doc("all"),
-        key("deny", List(&Text(&NETWORK))).doc("Denylist; overrides `allow`."),
+        key("deny", List(&Text(&IP_NETWORK))).doc("Denylist; overrides `allow`."),
         key("status", Integer(400, 599))
             .doc("Rejection status.")
             .default("403"),
@@ -207,14 +210,14 @@ static IP_RESTRICTION: Settings = section(
 pub(crate) static DENY_ROBOTS: Setting<bool> = key("deny_robots", Boolean)
     .doc("Also reject known crawlers, link previewers and HTTP libraries.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static USER_AGENTS: Settings = section(
     "user_agents",
     &[
-        key("allow", List(&Text(&PATTERN)))
+        key("allow", List(&Text(&REGEX)))
             .doc("Allowlist (partial match); overrides `deny` and `deny_robots`."),
-        key("deny", List(&Text(&PATTERN))).doc("Denylist (partial match); returns 403."),
+        key("deny", List(&Text(&REGEX))).doc("Denylist (partial match); returns 403."),
         DENY_ROBOTS.key,
     ],
 );
@@ -222,7 +225,7 @@ static USER_AGENTS: Settings = section(
 pub(crate) static ECHO_CORRELATION_ID: Setting<bool> = key("echo", Boolean)
     .doc("Also return the ID to the client.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static CORRELATION_ID: Settings = section(
     "correlation_id",

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::policy_settings::{FIELD_CHANGES, POLICIES};
+use super::policy_settings::{HEADER_OR_QUERY_CHANGES, ROUTE_POLICIES_SECTION};
 use crate::schema::forms::{
-    CONTENT_TYPE, HOST_AND_PORT, HOST_NAME, HOST_PATTERN, LISTENER_REF, METHOD, NAME, NAME_REF, PATH,
-    PATH_REPLACEMENT, PATTERN, REDACTED_VALUE, VALUE_PATTERN,
+    CONTENT_TYPE, HEADER_OR_QUERY_REGEX, HOST_AND_PORT, HOST_NAME, HOST_PATTERN, LISTENER_REF, METHOD, NAME,
+    NAME_REF, PATH_REPLACEMENT, REDACTED_VALUE, REGEX, URL_PATH,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
@@ -25,37 +25,37 @@ pub(crate) static ROUTING: Settings = section(
 pub(crate) static STRIP_PREFIX: Setting<bool> = key("strip_prefix", Boolean)
     .doc("Strip the matched prefix before forwarding.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static TLS_PASSTHROUGH: Setting<bool> = key("tls_passthrough", Boolean)
     .doc("Relay TLS connections for `hosts` to the upstream [without decrypting them](tls.md#passthrough).")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
-pub(crate) static FORWARDED_PREFIX: Setting<bool> = key("forwarded_prefix", Boolean)
+pub(crate) static SEND_FORWARDED_PREFIX: Setting<bool> = key("forwarded_prefix", Boolean)
     .doc("Send the [removed prefix](routing.md#rewrite-the-url) as `X-Forwarded-Prefix`.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static PRESERVE_HOST: Setting<bool> = key("preserve_host", Boolean)
     .doc("Forward the client's `Host` instead of the target's.")
     .default("true")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> = key("response_timeout", Between("0s", "1day"))
     .doc("Per-try timeout for response headers; `0s` disables.")
     .default_doc("upstream's value")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout", Between("0s", "1day"))
     .doc("Timeout for stalled bodies during a response; `0s` disables.")
     .default_doc("upstream's value")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static TOTAL_TIMEOUT: Setting<Duration> = key("total_timeout", Between("0s", "1day"))
     .doc("Overall request timeout, including retries; `0s` disables. Overrides shorter [default timeouts](upstreams.md#timeouts).")
     .default_doc("upstream's value")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static ROUTE: Settings = section(
     "route",
@@ -84,7 +84,7 @@ pub(crate) static ROUTE: Settings = section(
         IDLE_TIMEOUT.key,
         TOTAL_TIMEOUT.key,
         STRIP_PREFIX.key,
-        FORWARDED_PREFIX.key,
+        SEND_FORWARDED_PREFIX.key,
         key("rewrite", Object(&REWRITE)).doc("Path or `Host` rewrite."),
         PRESERVE_HOST.key,
         TLS_PASSTHROUGH.key,
@@ -92,17 +92,17 @@ pub(crate) static ROUTE: Settings = section(
             .doc("Read the model of [LLM requests](llm.md#requests), and ask for their usage.")
             .default_doc("`off`"),
         key("redirect", Object(&REDIRECT)).doc("HTTP redirect. Accepts the path keys of `rewrite`."),
-        key("respond", Object(&RESPOND))
+        key("respond", Object(&FIXED_RESPONSE_SECTION))
             .doc("Fixed response.")
             .mark_client_visible(),
     ],
 )
-.with(&[&MATCH, &POLICIES]);
+.with_keys_of(&[&MATCH, &ROUTE_POLICIES_SECTION]);
 
 pub(crate) static LLM_INCLUDE_USAGE: Setting<bool> = key("include_usage", Boolean)
     .doc("Add `stream_options.include_usage` to metered chat streams.")
     .default("true")
-    .typed();
+    .into_typed_setting();
 
 static LLM: Settings = section(
     "llm",
@@ -118,7 +118,7 @@ static LLM: Settings = section(
 pub(crate) static SPLIT_WEIGHT: Setting<u32> = key("weight", Integer(0, 1_000_000))
     .doc("Relative weight; 0 receives no traffic.")
     .default("1")
-    .typed();
+    .into_typed_setting();
 
 /// The keys of one upstream in a traffic split.
 static SPLIT_ENTRY: Settings = section(
@@ -129,17 +129,17 @@ static SPLIT_ENTRY: Settings = section(
         key("status", Integer(400, 599)).doc("Return this status instead of forwarding."),
         key(
             "request_headers",
-            AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]),
+            AnyOf(&[Enum(&["off"]), Object(&HEADER_OR_QUERY_CHANGES)]),
         )
         .doc("Header changes, applied after the route's.")
-        .mark_forwarded(),
+        .mark_forwarded_upstream(),
     ],
 );
 
 pub(crate) static MIRROR_FRACTION: Setting<u32> = key("share", Fraction(0, 1000))
     .doc("Fraction of requests mirrored.")
     .default("1")
-    .typed();
+    .into_typed_setting();
 
 static MIRROR: Settings = section(
     "mirror",
@@ -154,29 +154,29 @@ static MIRROR: Settings = section(
 pub(crate) static PRIORITY: Setting<u16> = key("priority", Integer(0, 10_000))
     .doc("Higher priorities match first, regardless of host and path.")
     .default("0")
-    .typed();
+    .into_typed_setting();
 
 /// The keys of the conditions of a match.
 static MATCH: Settings = section(
     "match",
     &[
-        key("path", Text(&PATH)).doc("Exact path. Set at most one `path*` key."),
-        key("path_prefix", Text(&PATH))
+        key("path", Text(&URL_PATH)).doc("Exact path. Set at most one `path*` key."),
+        key("path_prefix", Text(&URL_PATH))
             .doc("Segment prefix: `/api` matches `/api/x`, not `/apix`.")
             .default_doc("`/`"),
-        key("path_starts_with", Text(&PATH)).doc("String prefix: `/api` also matches `/apix`."),
-        key("path_regex", Text(&PATTERN)).doc("Must match the entire path."),
+        key("path_starts_with", Text(&URL_PATH)).doc("String prefix: `/api` also matches `/apix`."),
+        key("path_regex", Text(&REGEX)).doc("Must match the entire path."),
         key("methods", List(&Text(&METHOD)))
             .doc("HTTP methods.")
             .default_doc("any"),
         key(
             "headers",
-            MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&CONDITION)])),
+            MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&MATCH_CONDITION_SECTION)])),
         )
         .doc("Up to 16 required header values or conditions."),
         key(
             "query",
-            MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&CONDITION)])),
+            MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&MATCH_CONDITION_SECTION)])),
         )
         .doc("Like `headers`, for query parameters."),
         key("scheme", Enum(&["http", "https"]))
@@ -186,11 +186,11 @@ static MATCH: Settings = section(
     ],
 );
 
-static CONDITION: Settings = section(
+static MATCH_CONDITION_SECTION: Settings = section(
     "condition",
     &[
         key("exact", Text(&REDACTED_VALUE)).doc("Exact value."),
-        key("regex", Text(&VALUE_PATTERN)).doc("Must match the entire value."),
+        key("regex", Text(&HEADER_OR_QUERY_REGEX)).doc("Must match the entire value."),
         key("present", Enum(&["true"])).doc("Match any value."),
     ],
 );
@@ -199,9 +199,9 @@ static CONDITION: Settings = section(
 static PATH_CHANGE: Settings = section(
     "path_change",
     &[
-        key("prefix", Text(&PATH)).doc("Replaces the matched prefix. Excludes `path` and `regex`."),
-        key("path", Text(&PATH)).doc("Replaces the entire path."),
-        key("regex", Text(&PATTERN)).doc("Pattern to replace."),
+        key("prefix", Text(&URL_PATH)).doc("Replaces the matched prefix. Excludes `path` and `regex`."),
+        key("path", Text(&URL_PATH)).doc("Replaces the entire path."),
+        key("regex", Text(&REGEX)).doc("Pattern to replace."),
         key("replacement", Text(&PATH_REPLACEMENT)).doc("Required with `regex`."),
     ],
 );
@@ -210,12 +210,12 @@ static REWRITE: Settings = section(
     "rewrite",
     &[key("host", Text(&HOST_AND_PORT)).doc("`Host` sent upstream.")],
 )
-.with(&[&PATH_CHANGE]);
+.with_keys_of(&[&PATH_CHANGE]);
 
 pub(crate) static REDIRECT_PORT: Setting<u16> = key("port", Integer(1, 65_535))
     .doc("Redirect port.")
     .default_doc("port of `scheme`, else unchanged")
-    .typed();
+    .into_typed_setting();
 
 static REDIRECT: Settings = section(
     "redirect",
@@ -232,14 +232,14 @@ static REDIRECT: Settings = section(
         REDIRECT_PORT.key,
     ],
 )
-.with(&[&PATH_CHANGE]);
+.with_keys_of(&[&PATH_CHANGE]);
 
-pub(crate) static RESPOND_WITH_QUOTA: Setting<bool> = key("quota", Boolean)
+pub(crate) static RESPOND_WITH_QUOTA_USAGE: Setting<bool> = key("quota", Boolean)
     .doc("Respond with the caller's [limits and usage](customers.md#let-customers-read-their-quota) as JSON, and charge nothing.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
-static RESPOND: Settings = section(
+static FIXED_RESPONSE_SECTION: Settings = section(
     "respond",
     &[
         key("status", Integer(200, 599))
@@ -251,6 +251,6 @@ static RESPOND: Settings = section(
         key("content_type", Text(&CONTENT_TYPE))
             .doc("`Content-Type` header.")
             .default("text/plain; charset=utf-8"),
-        RESPOND_WITH_QUOTA.key,
+        RESPOND_WITH_QUOTA_USAGE.key,
     ],
 );

@@ -11,12 +11,12 @@ use crate::model::routes::route::{HostMatch, UrlScheme};
 use crate::model::routes::template::Template;
 use crate::request::path::{EscapedSlashes, PathError, normalize};
 use crate::sections::syntax::{is_host_name, parse_url_path};
-use crate::text::scalars::{BadValue, fail, integer, invalid, sanitize_for_message};
+use crate::text::scalars::{BadValue, fail, integer_parser, invalid, sanitize_for_message};
 
 /// The maximum length of the name or value of a header or query parameter, in bytes.
-const VALUE_BYTES_MAX: usize = 4096;
+const FIELD_VALUE_BYTES_MAX: usize = 4096;
 /// The maximum size of a fixed response body, which is written in the configuration file and kept in memory.
-const BODY_BYTES_MAX: usize = 64 * 1024;
+const FIXED_BODY_BYTES_MAX: usize = 64 * 1024;
 
 /// The hop-by-hop (RFC 9110 §7.6.1) and message framing headers.
 const HOP_BY_HOP_HEADERS: [&str; 10] = [
@@ -47,7 +47,7 @@ const RESERVED_HEADERS: [&str; 10] = [
 const RESERVED_HEADER_PREFIXES: [&str; 3] = ["ratelimit-", "x-ratelimit-", "x-weir-"];
 
 /// Parses a host pattern of a route and lowercases it, because host names are case-insensitive (RFC 9110 §4.2.3).
-pub(crate) fn host_match(text: &str) -> Result<HostMatch, BadValue> {
+pub(crate) fn parse_host_match(text: &str) -> Result<HostMatch, BadValue> {
     let host = text.to_ascii_lowercase();
     if let Some(name) = host.strip_prefix("*.")
         && is_host_name(name)
@@ -74,7 +74,7 @@ pub(crate) fn host_match(text: &str) -> Result<HostMatch, BadValue> {
 }
 
 /// Returns a parser that normalizes a path in the same way as request paths.
-pub(crate) fn exact_path(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
+pub(crate) fn exact_path_parser(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
     move |text| {
         parse_url_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
         normalize_path(text, slashes)
@@ -82,7 +82,7 @@ pub(crate) fn exact_path(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<Str
 }
 
 /// Returns a parser for a route's path prefix, which removes a trailing slash unless the prefix is `/`.
-pub(crate) fn path_prefix(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
+pub(crate) fn path_prefix_parser(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
     move |text| {
         let path = parse_url_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
         normalize_path(if path.is_empty() { "/" } else { &path }, slashes)
@@ -110,7 +110,7 @@ fn normalize_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValu
 }
 
 /// Reads a regular expression.
-pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
+pub(crate) fn parse_regex(text: &str) -> Result<Pattern, BadValue> {
     Pattern::try_new(text).or_else(|error| {
         let shown = sanitize_for_message(text);
         let problem = format!("invalid regular expression `{shown}`: {error}");
@@ -119,7 +119,7 @@ pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
 }
 
 /// Parses an HTTP method. Methods are case-sensitive (RFC 9110 §9.1).
-pub(crate) fn method(text: &str) -> Result<Method, BadValue> {
+pub(crate) fn parse_method(text: &str) -> Result<Method, BadValue> {
     let problem = || format!("invalid HTTP method `{}`", sanitize_for_message(text));
     if text.bytes().any(|b| b.is_ascii_lowercase()) {
         let remedy = format!("use `{}`", sanitize_for_message(&text.to_ascii_uppercase()));
@@ -135,8 +135,8 @@ pub(crate) fn method(text: &str) -> Result<Method, BadValue> {
 }
 
 /// Parses the name of a header that requests are matched by.
-pub(crate) fn matched_header(text: &str) -> Result<HeaderName, BadValue> {
-    let name = header_name(text)?;
+pub(crate) fn parse_matched_header_name(text: &str) -> Result<HeaderName, BadValue> {
+    let name = parse_header_name(text)?;
     if name == http::header::HOST {
         return fail("the `Host` header cannot be matched in `headers`", "use `hosts`");
     }
@@ -144,8 +144,8 @@ pub(crate) fn matched_header(text: &str) -> Result<HeaderName, BadValue> {
 }
 
 /// Parses the name of a header that a route modifies.
-pub(crate) fn mutable_header(text: &str) -> Result<HeaderName, BadValue> {
-    let name = header_name(text)?;
+pub(crate) fn parse_mutable_header_name(text: &str) -> Result<HeaderName, BadValue> {
+    let name = parse_header_name(text)?;
     let text = name.as_str();
     if HOP_BY_HOP_HEADERS.contains(&text) {
         let problem = format!("`{text}` is a hop-by-hop or framing header and cannot be modified");
@@ -165,39 +165,41 @@ pub(crate) fn mutable_header(text: &str) -> Result<HeaderName, BadValue> {
 
 /// Reads the name of a request header that a route changes. A route may override the scheme and host that Weir reports, for example
 /// if TLS is terminated in front of it.
-pub(crate) fn mutable_request_header(text: &str) -> Result<HeaderName, BadValue> {
-    let name = header_name(text)?;
+pub(crate) fn parse_mutable_request_header(text: &str) -> Result<HeaderName, BadValue> {
+    let name = parse_header_name(text)?;
     if matches!(name.as_str(), "x-forwarded-host" | "x-forwarded-proto") {
         return Ok(name);
     }
-    mutable_header(text)
+    parse_mutable_header_name(text)
 }
 
 /// Returns the reason why a route cannot set the header `name` to `value`, or `None` if it can.
 #[must_use]
 pub fn header_change_error(name: &str, value: &str) -> Option<String> {
-    let wrong = mutable_header(name).err().or_else(|| header_value(value).err());
+    let wrong = parse_mutable_header_name(name)
+        .err()
+        .or_else(|| parse_header_value(value).err());
     wrong.map(|wrong| wrong.problem)
 }
 
 /// Parses any header name.
-pub(crate) fn header_name(text: &str) -> Result<HeaderName, BadValue> {
+pub(crate) fn parse_header_name(text: &str) -> Result<HeaderName, BadValue> {
     let name = HeaderName::from_bytes(text.as_bytes()).ok();
-    match name.filter(|_| text.len() <= VALUE_BYTES_MAX) {
+    match name.filter(|_| text.len() <= FIELD_VALUE_BYTES_MAX) {
         Some(name) => Ok(name),
         None => invalid("header name", text, ""),
     }
 }
 
 /// Parses a regular expression for header or query values. Errors never include it, because it may be a secret.
-pub(crate) fn value_pattern(text: &str) -> Result<Pattern, BadValue> {
+pub(crate) fn parse_value_regex(text: &str) -> Result<Pattern, BadValue> {
     Pattern::try_new(text).or_else(|error| fail(format!("invalid regular expression: {error}"), ""))
 }
 
 /// Parses a header value. Errors never include it.
-pub(crate) fn header_value(text: &str) -> Result<HeaderValue, BadValue> {
+pub(crate) fn parse_header_value(text: &str) -> Result<HeaderValue, BadValue> {
     let value = HeaderValue::from_str(text).ok();
-    let plain = text.is_ascii() && text.trim() == text && text.len() <= VALUE_BYTES_MAX;
+    let plain = text.is_ascii() && text.trim() == text && text.len() <= FIELD_VALUE_BYTES_MAX;
     let remedy = "use printable ASCII without leading or trailing spaces";
     match value.filter(|_| plain) {
         Some(value) => Ok(value),
@@ -206,14 +208,14 @@ pub(crate) fn header_value(text: &str) -> Result<HeaderValue, BadValue> {
 }
 
 /// Parses the value of a request header, which may be a template that is evaluated per request.
-pub(crate) fn header_template(text: &str) -> Result<HeaderValue, BadValue> {
+pub(crate) fn parse_header_template(text: &str) -> Result<HeaderValue, BadValue> {
     check_template(text)?;
-    header_value(text)
+    parse_header_value(text)
 }
 
 /// Parses the value of a query parameter, which may be a template without JWT claims.
-pub(crate) fn query_template(text: &str) -> Result<String, BadValue> {
-    if check_template(text)?.is_some_and(|template| template.has_claims) {
+pub(crate) fn parse_query_template(text: &str) -> Result<String, BadValue> {
+    if check_template(text)?.is_some_and(|template| template.uses_jwt_claims) {
         let problem = "JWT claims can only be used in headers";
         return fail(problem, "move it to `request_headers`");
     }
@@ -227,35 +229,35 @@ fn check_template(text: &str) -> Result<Option<Template>, BadValue> {
 
 /// Parses a header value, or the name or value of a query parameter. Errors never include it.
 pub(crate) fn parse_field_text(text: &str) -> Result<String, BadValue> {
-    if text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
+    if text.len() > FIELD_VALUE_BYTES_MAX || text.chars().any(char::is_control) {
         return fail("the text is too long or contains control characters", "");
     }
     Ok(text.to_owned())
 }
 
 /// Reads the status of a redirect.
-pub(crate) fn redirect_status(text: &str) -> Result<StatusCode, BadValue> {
+pub(crate) fn parse_redirect_status(text: &str) -> Result<StatusCode, BadValue> {
     match text {
-        "301" | "302" | "303" | "307" | "308" => status(text),
+        "301" | "302" | "303" | "307" | "308" => parse_status(text),
         _ => invalid("redirect status", text, "use 301, 302, 303, 307 or 308"),
     }
 }
 
 /// Reads the status of a final response.
-pub(crate) fn status(text: &str) -> Result<StatusCode, BadValue> {
-    let number = integer(200..=599_u16)(text)?;
+pub(crate) fn parse_status(text: &str) -> Result<StatusCode, BadValue> {
+    let number = integer_parser(200..=599_u16)(text)?;
     StatusCode::from_u16(number).or_else(|_| invalid("status code", text, ""))
 }
 
 /// Parses an error status, from 400 to 599.
-pub(crate) fn error_status(text: &str) -> Result<StatusCode, BadValue> {
-    integer(400..=599_u16)(text)?;
-    status(text)
+pub(crate) fn parse_error_status(text: &str) -> Result<StatusCode, BadValue> {
+    integer_parser(400..=599_u16)(text)?;
+    parse_status(text)
 }
 
 /// Parses a single-line message for clients.
-pub(crate) fn single_line_message(text: &str) -> Result<String, BadValue> {
-    if text.is_empty() || text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
+pub(crate) fn parse_single_line_message(text: &str) -> Result<String, BadValue> {
+    if text.is_empty() || text.len() > FIELD_VALUE_BYTES_MAX || text.chars().any(char::is_control) {
         let problem = "the message is empty, too long or contains control characters";
         return fail(problem, "use a single line of text");
     }
@@ -263,20 +265,20 @@ pub(crate) fn single_line_message(text: &str) -> Result<String, BadValue> {
 }
 
 /// Parses an origin as browsers send it: `scheme://host[:port]` or `null`. Returns `None` for the wildcard `*`.
-pub(crate) fn origin(text: &str) -> Result<Option<String>, BadValue> {
-    const REMEDY: &str = "use `https://example.com`, `*` or `regex: …`";
+pub(crate) fn parse_cors_origin(text: &str) -> Result<Option<String>, BadValue> {
+    const INVALID_ORIGIN_REMEDY: &str = "use `https://example.com`, `*` or `regex: …`";
     let problem = || format!("invalid origin `{}`", sanitize_for_message(text));
     let lower = text.to_ascii_lowercase();
     if matches!(text, "*" | "null") {
         return Ok(Some(lower).filter(|origin| origin != "*"));
     }
     let Some((scheme, authority)) = lower.split_once("://") else {
-        return fail(problem(), REMEDY);
+        return fail(problem(), INVALID_ORIGIN_REMEDY);
     };
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"+-.".contains(&b);
     let is_scheme = scheme.starts_with(|c: char| c.is_ascii_lowercase()) && scheme.bytes().all(allowed);
-    if !is_scheme || upstream_host(authority).is_err() {
-        return fail(problem(), REMEDY);
+    if !is_scheme || parse_upstream_host(authority).is_err() {
+        return fail(problem(), INVALID_ORIGIN_REMEDY);
     }
     let port = match scheme {
         "http" => ":80",
@@ -288,7 +290,7 @@ pub(crate) fn origin(text: &str) -> Result<Option<String>, BadValue> {
 }
 
 /// Reads the scheme of a URL.
-pub(crate) fn scheme(text: &str) -> Result<UrlScheme, BadValue> {
+pub(crate) fn parse_scheme(text: &str) -> Result<UrlScheme, BadValue> {
     match text {
         "http" => Ok(UrlScheme::Http),
         "https" => Ok(UrlScheme::Https),
@@ -302,16 +304,16 @@ pub(crate) fn scheme(text: &str) -> Result<UrlScheme, BadValue> {
 }
 
 /// Reads the host of a redirect, which has no port.
-pub(crate) fn redirect_host(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_redirect_host(text: &str) -> Result<String, BadValue> {
     let remedy = "use a name without scheme or port, such as `example.com`";
-    match host_match(text) {
+    match parse_host_match(text) {
         Ok(HostMatch::Exact(host)) => Ok(host),
         _ => invalid("host", text, remedy),
     }
 }
 
 /// Parses the `Host` header to send upstream: `HOST_PATTERN` or `HOST:PORT`.
-pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, BadValue> {
+pub(crate) fn parse_upstream_host(text: &str) -> Result<HeaderValue, BadValue> {
     let authority = text.parse::<Authority>().ok();
     let plain = |authority: &Authority| {
         let port_fits = match authority.as_str().strip_prefix(authority.host()) {
@@ -319,7 +321,7 @@ pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, BadValue> {
             Some(_) => authority.port_u16().is_some_and(|port| port != 0),
             None => false,
         };
-        port_fits && matches!(host_match(authority.host()), Ok(HostMatch::Exact(_)))
+        port_fits && matches!(parse_host_match(authority.host()), Ok(HostMatch::Exact(_)))
     };
     match authority.filter(plain).map(|_| HeaderValue::from_str(text)) {
         Some(Ok(value)) => Ok(value),
@@ -328,16 +330,16 @@ pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, BadValue> {
 }
 
 /// Reads the body of a fixed response.
-pub(crate) fn body(text: &str) -> Result<String, BadValue> {
-    if text.len() > BODY_BYTES_MAX {
+pub(crate) fn parse_response_body(text: &str) -> Result<String, BadValue> {
+    if text.len() > FIXED_BODY_BYTES_MAX {
         let problem = format!("the body is too large ({} bytes)", text.len());
-        return fail(problem, format!("the maximum is {BODY_BYTES_MAX}"));
+        return fail(problem, format!("the maximum is {FIXED_BODY_BYTES_MAX}"));
     }
     Ok(text.to_owned())
 }
 
 /// Parses the policy for encoded slashes.
-pub(crate) fn escaped_slashes(text: &str) -> Result<EscapedSlashes, BadValue> {
+pub(crate) fn parse_escaped_slashes(text: &str) -> Result<EscapedSlashes, BadValue> {
     match text {
         "check" => Ok(EscapedSlashes::Check),
         "refuse" => Ok(EscapedSlashes::Refuse),

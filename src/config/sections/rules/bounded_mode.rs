@@ -10,10 +10,10 @@ use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::Spanned;
 
 /// The longest window that bounded mode allows by default. A crashed node's allowance is lost until the window ends.
-pub const LONG_WINDOW: Duration = Duration::from_secs(3600);
+pub const LONG_WINDOW_THRESHOLD: Duration = Duration::from_secs(3600);
 
 /// Reports the windows that are too long for bounded mode, if that is the rule's effective `mode`.
-pub(crate) fn check_windows(
+pub(crate) fn check_long_windows(
     mode: SyncMode,
     windows: &[Spanned<WindowLimit>],
     bounded: &BoundedConfig,
@@ -22,7 +22,7 @@ pub(crate) fn check_windows(
     if mode != SyncMode::Bounded || bounded.allow_long_windows {
         return;
     }
-    let long = |found: &&Spanned<WindowLimit>| found.value.period.nominal() > LONG_WINDOW;
+    let long = |found: &&Spanned<WindowLimit>| found.value.period.nominal() > LONG_WINDOW_THRESHOLD;
     for found in windows.iter().filter(long) {
         report.error(&found.at, long_window_message(found.value), LONG_WINDOW_REMEDY);
     }
@@ -42,7 +42,7 @@ impl Config {
     /// Returns an error message if the cluster cannot switch to `mode` with this configuration. It names the same problem that
     /// validating the file would.
     #[must_use]
-    pub fn mode_conflict(&self, mode: SyncMode) -> Option<String> {
+    pub fn describe_sync_mode_conflict(&self, mode: SyncMode) -> Option<String> {
         let inheriting = || self.limits.rules.iter().filter(|rule| rule.mode.is_none());
         let mut conflicts = inheriting().filter_map(|rule| Some((rule, rule.objection_to(mode)?)));
         if let Some((rule, (_, conflict))) = conflicts.next() {
@@ -52,7 +52,7 @@ impl Config {
             ));
         }
         if mode == SyncMode::Bounded
-            && let Some(tier) = inheriting().find(|rule| rule.shares_counters)
+            && let Some(tier) = inheriting().find(|rule| rule.uses_parent_counters)
         {
             let (name, conflict) = (&tier.name, SHARED_COUNTERS_ERROR);
             return Some(format!(
@@ -65,7 +65,7 @@ impl Config {
         let windows = inheriting().flat_map(|rule| rule.counted_windows().map(move |window| (rule, window)));
         let long = windows
             .into_iter()
-            .find(|(_, window)| window.period.nominal() > LONG_WINDOW);
+            .find(|(_, window)| window.period.nominal() > LONG_WINDOW_THRESHOLD);
         long.map(|(rule, window)| {
             format!(
                 "rule `{}`: {}; {LONG_WINDOW_REMEDY}",

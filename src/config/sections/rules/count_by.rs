@@ -1,20 +1,20 @@
-//! The counter key of a rule: `by`, `missing`, `ipv4_prefix` and `ipv6_prefix`.
+//! The counter key of a rule: `by`, `missing`, `ipv4_prefix_len` and `ipv6_prefix_len`.
 
-use weir_rules::{CountBy, MissingPolicy};
+use weir_rules::{CountBy, MissingKeyPolicy};
 
 use super::settings as keys;
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::schema::section_reader::Section;
-use crate::sections::syntax::count_by;
+use crate::sections::syntax::parse_count_by;
 use crate::text::scalars::{BadValue, invalid, sanitize_for_message};
 use crate::tree::Node;
 
 /// The settings that define the rate limit key of a rule.
 pub(crate) struct KeyOptions {
     pub(crate) count_by: CountBy,
-    pub(crate) missing: MissingPolicy,
-    pub(crate) ipv4_prefix: Option<u8>,
-    pub(crate) ipv6_prefix: Option<u8>,
+    pub(crate) missing_key_policy: MissingKeyPolicy,
+    pub(crate) ipv4_prefix_len: Option<u8>,
+    pub(crate) ipv6_prefix_len: Option<u8>,
 }
 
 /// Reads the settings that define the rate limit key.
@@ -24,9 +24,9 @@ pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOpt
             section.allow_key("by");
             let remedy = format!("join the parts with `+`: `by: {}`", sanitize_for_message(&joined));
             section.reject("by", "expected a single value, found a list", remedy);
-            count_by(&joined).unwrap_or(CountBy::Ip)
+            parse_count_by(&joined).unwrap_or(CountBy::Ip)
         }
-        None => section.value_or("by", count_by, CountBy::Ip),
+        None => section.value_or("by", parse_count_by, CountBy::Ip),
     };
     let found = section.value("missing", parse_missing_policy);
     if let Some(found) = &found
@@ -35,11 +35,11 @@ pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOpt
         let problem = format!("has no effect because `{count_by}` is never missing from a request");
         report.error(&found.at, problem, "remove the key");
     }
-    let ipv4_prefix = section.optional_spanned(&keys::IPV4_PREFIX);
-    let ipv6_prefix = section.optional_spanned(&keys::IPV6_PREFIX);
-    let missing = found.map_or(MissingPolicy::Ip, |found| found.value);
+    let ipv4_prefix = section.read_optional_spanned(&keys::IPV4_PREFIX_LEN);
+    let ipv6_prefix = section.read_optional_spanned(&keys::IPV6_PREFIX_LEN);
+    let missing = found.map_or(MissingKeyPolicy::Ip, |found| found.value);
     let by_address = count_by.parts().contains(&CountBy::Ip);
-    let may_be_address = by_address || (count_by.may_be_missing() && missing == MissingPolicy::Ip);
+    let may_be_address = by_address || (count_by.may_be_missing() && missing == MissingKeyPolicy::Ip);
     for prefix in [&ipv4_prefix, &ipv6_prefix].into_iter().flatten() {
         if !may_be_address {
             let problem = format!("has no effect because the rule counts by `{count_by}`, not by IP address");
@@ -48,9 +48,9 @@ pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOpt
     }
     KeyOptions {
         count_by,
-        missing,
-        ipv4_prefix: ipv4_prefix.map(|found| found.value),
-        ipv6_prefix: ipv6_prefix.map(|found| found.value),
+        missing_key_policy: missing,
+        ipv4_prefix_len: ipv4_prefix.map(|found| found.value),
+        ipv6_prefix_len: ipv6_prefix.map(|found| found.value),
     }
 }
 
@@ -63,11 +63,11 @@ fn join_key_parts(section: &Section<'_>) -> Option<String> {
     Some(parts?.join("+"))
 }
 
-fn parse_missing_policy(text: &str) -> Result<MissingPolicy, BadValue> {
+fn parse_missing_policy(text: &str) -> Result<MissingKeyPolicy, BadValue> {
     match text {
-        "ip" => Ok(MissingPolicy::Ip),
-        "skip" => Ok(MissingPolicy::Skip),
-        "deny" => Ok(MissingPolicy::Deny),
+        "ip" => Ok(MissingKeyPolicy::Ip),
+        "skip" => Ok(MissingKeyPolicy::Skip),
+        "deny" => Ok(MissingKeyPolicy::Deny),
         _ => {
             let mut remedy = did_you_mean(text, ["ip", "skip", "deny"]);
             if remedy.is_empty() {

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use weir_rules::DenialResponse;
 
 use crate::schema::section_reader::Section;
-use crate::sections::routes::values::{header_value, mutable_header};
-use crate::text::scalars::{BadValue, fail, integer};
+use crate::sections::routes::values::{parse_header_value, parse_mutable_header_name};
+use crate::text::scalars::{BadValue, fail, integer_parser};
 
 /// The maximum length of the message in bytes, about a page of text.
 const MESSAGE_BYTES_MAX: usize = 4096;
@@ -17,21 +17,21 @@ pub(crate) fn read(section: &mut Section<'_>) -> DenialResponse {
     let mut section = section.section("denied");
     let defaults = DenialResponse::default();
     let response = DenialResponse {
-        status: section.value_or("status", status, defaults.status),
-        message: section.value_or("message", message, defaults.message),
-        content_type: section.optional_value("content_type", media_type),
-        headers: headers(section.section("headers")),
+        status: section.value_or("status", parse_status, defaults.status),
+        message: section.value_or("message", parse_message, defaults.message),
+        content_type: section.optional_value("content_type", parse_media_type),
+        headers: read_headers(section.section("headers")),
     };
     section.finish();
     response
 }
 
-fn status(text: &str) -> Result<StatusCode, BadValue> {
-    let status = integer(400..=599u16)(text)?;
+fn parse_status(text: &str) -> Result<StatusCode, BadValue> {
+    let status = integer_parser(400..=599u16)(text)?;
     Ok(StatusCode::from_u16(status).expect("the range is one of statuses"))
 }
 
-fn message(text: &str) -> Result<String, BadValue> {
+fn parse_message(text: &str) -> Result<String, BadValue> {
     let is_plain = !text
         .chars()
         .any(|char| char.is_control() && !matches!(char, '\n' | '\t'));
@@ -43,8 +43,8 @@ fn message(text: &str) -> Result<String, BadValue> {
     }
 }
 
-fn media_type(text: &str) -> Result<HeaderValue, BadValue> {
-    let value = header_value(text)?;
+fn parse_media_type(text: &str) -> Result<HeaderValue, BadValue> {
+    let value = parse_header_value(text)?;
     let essence = text.split(';').next().unwrap_or_default();
     match essence.trim_end().split_once('/') {
         Some((kind, subtype)) if !kind.is_empty() && !subtype.is_empty() && !essence.contains(',') => {
@@ -57,11 +57,11 @@ fn media_type(text: &str) -> Result<HeaderValue, BadValue> {
     }
 }
 
-fn headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
+fn read_headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
     let mut headers: Vec<(HeaderName, HeaderValue)> = Vec::new();
     for key in section.keys() {
-        let value = section.value(key, header_value);
-        match mutable_header(key) {
+        let value = section.value(key, parse_header_value);
+        match parse_mutable_header_name(key) {
             Ok(name) if name == CONTENT_TYPE => {
                 let problem = "`Content-Type` cannot be set in `headers`";
                 section.reject(key, problem, "use `content_type`");

@@ -5,50 +5,52 @@ use std::sync::Arc;
 
 use http::{HeaderName, Method};
 use serde_json::{Value, json};
-use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, StatusRange, TokenCost, WindowLimit};
+use weir_rules::{
+    Hits, LimitKind, MicroDollars, RequestCostSources, RuleScope, StatusRange, TokenCost, WindowLimit,
+};
 
 use super::{settings as keys, token_costs};
 use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::sections::routes::values::{matched_header, method};
-use crate::sections::syntax::{hits, parse_rule_value};
+use crate::sections::routes::values::{parse_matched_header_name, parse_method};
+use crate::sections::syntax::{parse_hits, parse_rule_value};
 use crate::text::scalars::BadValue;
 
 /// The parsed key `hits` of a rule, which sets the cost of its requests.
 pub(crate) struct HitsConfig {
     /// The cost of a request unless another source sets it.
     pub(crate) default_cost: Hits,
-    pub(crate) cost_sources: RequestHits,
-    pub(crate) token_cost: Option<Arc<TokenCost>>,
+    pub(crate) cost_sources: RequestCostSources,
+    pub(crate) llm_token_cost: Option<Arc<TokenCost>>,
     /// The location of `hold: false`, if set.
-    pub(crate) hold_false_at: Option<Location>,
+    pub(crate) hold_disabled_location: Option<Location>,
     /// Every configured cost, for checking against the limits.
     costs: Vec<Spanned<Hits>>,
-    by_route: Vec<(String, Spanned<Hits>)>,
+    costs_by_route: Vec<(String, Spanned<Hits>)>,
 }
 
 /// Reads the default cost of a request and the other sources of its cost.
 pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &ErrorCollector) -> HitsConfig {
-    let hits = token_costs::allow_dollar_amounts(counts_money, hits);
+    let hits = token_costs::allow_dollar_amounts(counts_money, parse_hits);
     if !section.is_section("hits") {
-        return HitsConfig::new(section.value("hits", hits), RequestHits::default());
+        return HitsConfig::new(section.value("hits", hits), RequestCostSources::default());
     }
     let mut section = section.section("hits");
     let all = section.value("all", hits);
-    let by_method = by_method(section.section("by_method"), hits);
-    let by_route = by_route(section.section("by_route"), hits);
+    let by_method = read_costs_by_method(section.section("by_method"), hits);
+    let by_route = read_costs_by_route(section.section("by_route"), hits);
     let remedy = "add at least one status, or remove the key to count all responses";
     section.reject_empty_list("statuses", remedy);
     let statuses = section.values("statuses", parse_rule_value);
-    let mut sources = RequestHits {
+    let mut sources = RequestCostSources {
         by_method: by_method
             .iter()
             .map(|(method, found)| (method.clone(), found.value))
             .collect(),
-        request_header: header(&mut section, "request_header"),
-        response_header: header(&mut section, "response_header"),
-        hides_response_header: section.read(&keys::HIDE_RESPONSE_HEADER),
+        request_header: read_header_name(&mut section, "request_header"),
+        response_header: read_header_name(&mut section, "response_header"),
+        hides_response_header: section.read(&keys::HIDE_COST_RESPONSE_HEADER),
         statuses: statuses.map_or_else(Vec::new, Spanned::into_values),
     };
     if sources.hides_response_header && sources.response_header.is_none() {
@@ -59,7 +61,7 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     if usage.is_some() {
         sources.statuses = vec![StatusRange::ALL];
     }
-    let hold = section.optional_spanned(&keys::HOLD_COST);
+    let hold = section.read_optional_spanned(&keys::HOLD_COST_UNTIL_RESPONSE);
     let no_hold_at = hold.filter(|found| !found.value).map(|found| found.at);
     if let Some(at) = no_hold_at
         .as_ref()
@@ -70,25 +72,25 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     }
     section.finish();
     let mut config = HitsConfig::new(all, sources);
-    config.hold_false_at = no_hold_at;
-    config.token_cost = usage;
+    config.hold_disabled_location = no_hold_at;
+    config.llm_token_cost = usage;
     config.costs.extend(by_method.into_iter().map(|(_, found)| found));
     config
         .costs
         .extend(by_route.iter().map(|(_, found)| found.clone()));
-    config.by_route = by_route;
+    config.costs_by_route = by_route;
     config
 }
 
 impl HitsConfig {
-    fn new(all: Option<Spanned<Hits>>, sources: RequestHits) -> Self {
+    fn new(all: Option<Spanned<Hits>>, sources: RequestCostSources) -> Self {
         Self {
             default_cost: all.as_ref().map_or(Hits::ONE, |found| found.value),
             cost_sources: sources,
-            token_cost: None,
-            hold_false_at: None,
+            llm_token_cost: None,
+            hold_disabled_location: None,
             costs: all.into_iter().collect(),
-            by_route: Vec::new(),
+            costs_by_route: Vec::new(),
         }
     }
 
@@ -99,7 +101,7 @@ impl HitsConfig {
         names: &mut NameRegistry,
         report: &ErrorCollector,
     ) -> BTreeMap<String, Hits> {
-        for (route, found) in &self.by_route {
+        for (route, found) in &self.costs_by_route {
             if matches!(scope, RuleScope::Routes(routes) if !routes.contains(route)) {
                 let problem = format!("the rule does not apply to route `{route}`");
                 let remedy = "add it to the rule's `route`, or remove this key";
@@ -111,19 +113,19 @@ impl HitsConfig {
                 });
             }
         }
-        let costs = self.by_route.iter();
+        let costs = self.costs_by_route.iter();
         costs.map(|(route, found)| (route.clone(), found.value)).collect()
     }
 
     /// Reports costs that exceed a limit in `windows`, and `hold: false` with a token bucket or concurrency limit.
-    pub(crate) fn check(&self, windows: &[Spanned<WindowLimit>], report: &ErrorCollector) {
+    pub(crate) fn check_against_limits(&self, windows: &[Spanned<WindowLimit>], report: &ErrorCollector) {
         let is_pool = |found: &Spanned<WindowLimit>| {
             matches!(
                 found.value.kind(),
                 LimitKind::Bucket { .. } | LimitKind::Concurrency
             )
         };
-        if let Some(at) = &self.hold_false_at
+        if let Some(at) = &self.hold_disabled_location
             && windows.iter().any(is_pool)
         {
             let problem = "cannot be combined with `rate` or `concurrent`";
@@ -135,8 +137,8 @@ impl HitsConfig {
         let exceeds_limit = |hits: &&Spanned<Hits>| u64::from(hits.value.get()) > limit;
         for hits in self.costs.iter().filter(exceeds_limit) {
             let [cost, limit] =
-                [hits.value.get().into(), limit].map(|hits| match self.token_cost.as_deref() {
-                    Some(TokenCost::Priced(_)) => Money(hits).to_string(),
+                [hits.value.get().into(), limit].map(|hits| match self.llm_token_cost.as_deref() {
+                    Some(TokenCost::PricedByModel(_)) => MicroDollars(hits).to_string(),
                     _ => hits.to_string(),
                 });
             let problem = format!("a cost of {cost} per request exceeds the limit of {limit}");
@@ -145,14 +147,14 @@ impl HitsConfig {
     }
 }
 
-fn by_method(
+fn read_costs_by_method(
     mut section: Section<'_>,
     hits: impl Fn(&str) -> Result<Hits, BadValue> + Copy,
 ) -> Vec<(Method, Spanned<Hits>)> {
     let mut methods = Vec::new();
     for key in section.keys() {
         let found = section.value(key, hits);
-        match method(key) {
+        match parse_method(key) {
             Ok(method) => methods.extend(found.map(|found| (method, found))),
             Err(BadValue { problem, remedy }) => section.reject(key, problem, remedy),
         }
@@ -162,7 +164,7 @@ fn by_method(
     methods
 }
 
-fn by_route(
+fn read_costs_by_route(
     mut section: Section<'_>,
     hits: impl Fn(&str) -> Result<Hits, BadValue> + Copy,
 ) -> Vec<(String, Spanned<Hits>)> {
@@ -174,13 +176,13 @@ fn by_route(
     routes
 }
 
-fn header(section: &mut Section<'_>, key: &'static str) -> Option<HeaderName> {
-    section.optional_value(key, matched_header)
+fn read_header_name(section: &mut Section<'_>, key: &'static str) -> Option<HeaderName> {
+    section.optional_value(key, parse_matched_header_name)
 }
 
 /// Serializes the costs in the format of the file, as a plain number if there is only a default cost.
-pub(crate) fn to_json(all: Hits, sources: &RequestHits) -> Value {
-    if *sources == RequestHits::default() {
+pub(crate) fn to_json(all: Hits, sources: &RequestCostSources) -> Value {
+    if *sources == RequestCostSources::default() {
         return all.get().into();
     }
     let name = |name: &Option<HeaderName>| name.as_ref().map(|name| name.as_str().to_owned());

@@ -1,12 +1,12 @@
 //! Serializes rules, as in the file and as input of the cluster digest.
 
 use serde_json::{Value, json};
-use weir_rules::{CountBy, MissingPolicy, Rule, RuleScope, Selector};
+use weir_rules::{CountBy, MissingKeyPolicy, Rule, RuleScope, Selector};
 
 use super::{limit_kinds, options, token_costs};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
-use crate::text::format::period_text;
+use crate::text::format::format_period;
 
 /// Serializes `rules` in the format of the file.
 pub(crate) fn rules_to_json(rules: &[RuleDefinition]) -> Value {
@@ -20,10 +20,10 @@ pub(crate) fn rules_to_json(rules: &[RuleDefinition]) -> Value {
         if !tiers.is_empty() {
             json["overrides"] = tiers.iter().map(override_to_json).collect();
         }
-        if let Some(usage) = &rule.token_cost {
+        if let Some(usage) = &rule.llm_token_cost {
             (json["hits"]["usage"], json["hits"]["prices"]) = token_costs::to_json(usage);
         }
-        add_extended_settings(rule, &mut json);
+        add_definition_settings_json(rule, &mut json);
         json
     };
     own.map(with_tiers).collect()
@@ -31,11 +31,11 @@ pub(crate) fn rules_to_json(rules: &[RuleDefinition]) -> Value {
 
 /// Adds the settings that are not fields of [`Rule`], except `usage`. Default values are omitted, so that the digest equals
 /// that of earlier versions.
-fn add_extended_settings(rule: &RuleDefinition, json: &mut Value) {
+fn add_definition_settings_json(rule: &RuleDefinition, json: &mut Value) {
     for (key, list) in [
         ("for", &rule.only),
-        ("exempt", &rule.exempt),
-        ("deny", &rule.deny),
+        ("exempt", &rule.exempt_selectors),
+        ("deny", &rule.deny_selectors),
     ] {
         let extended = list.iter().filter(|it| it.is_extended());
         let extended: Vec<Value> = extended.map(|it| it.to_string().into()).collect();
@@ -45,22 +45,22 @@ fn add_extended_settings(rule: &RuleDefinition, json: &mut Value) {
                 .into();
         }
     }
-    if rule.shares_counters {
+    if rule.uses_parent_counters {
         json["counters"] = "shared".into();
     }
     if rule.reports_usage {
         json["report"] = rule
             .report_period
-            .map_or(true.into(), |period| period_text(period).into());
+            .map_or(true.into(), |period| format_period(period).into());
     }
-    if json["hits"].is_number() && !(rule.holds_hits && rule.hits_by_route.is_empty()) {
+    if json["hits"].is_number() && !(rule.holds_hits && rule.cost_by_route.is_empty()) {
         json["hits"] = json!({"all": json["hits"]});
     }
     if !rule.holds_hits {
         json["hits"]["hold"] = false.into();
     }
-    if !rule.hits_by_route.is_empty() {
-        let costs = rule.hits_by_route.iter();
+    if !rule.cost_by_route.is_empty() {
+        let costs = rule.cost_by_route.iter();
         json["hits"]["by_route"] = costs.map(|(route, hits)| (route.clone(), hits.get())).collect();
     }
 }
@@ -72,13 +72,13 @@ pub(crate) fn digest_texts(rules: &[RuleDefinition], describe: impl Fn(&Selector
     let mut by_name: Vec<_> = rules.iter().collect();
     by_name.sort_unstable_by_key(|rule| &rule.name);
     for rule in &by_name {
-        let usage = rule.token_cost.as_deref().map(token_costs::to_json);
+        let usage = rule.llm_token_cost.as_deref().map(token_costs::to_json);
         texts.extend(usage.map(|usage| json!([rule.name, usage]).to_string()));
     }
     for rule in by_name {
         let blank = json!({"extends": rule.name, "hits": 1});
         let mut json = blank.clone();
-        add_extended_settings(rule, &mut json);
+        add_definition_settings_json(rule, &mut json);
         if json != blank || rule.within.iter().any(RuleSelector::is_extended) {
             texts.push(json.to_string());
         }
@@ -113,9 +113,9 @@ fn to_json(rule: &Rule, describe: impl Fn(&Selector) -> String) -> Value {
         "name": rule.name,
         "by": rule.count_by.to_string(),
         "missing": match rule.missing {
-            MissingPolicy::Ip => None,
-            MissingPolicy::Skip => Some("skip"),
-            MissingPolicy::Deny => Some("deny"),
+            MissingKeyPolicy::Ip => None,
+            MissingKeyPolicy::Skip => Some("skip"),
+            MissingKeyPolicy::Deny => Some("deny"),
         },
         "ipv4_prefix": rule.ipv4_prefix,
         "ipv6_prefix": rule.ipv6_prefix,
@@ -125,8 +125,8 @@ fn to_json(rule: &Rule, describe: impl Fn(&Selector) -> String) -> Value {
         "one_of": rule.one_of,
         "mode": rule.mode,
     });
-    limit_kinds::add_json(&rule.windows, &mut json);
-    options::add_json(rule, &mut json);
+    limit_kinds::add_limits_json(&rule.windows, &mut json);
+    options::add_options_json(rule, &mut json);
     match &rule.scope {
         RuleScope::Everything => {}
         RuleScope::Routes(names) => match names.as_slice() {
@@ -141,8 +141,9 @@ fn to_json(rule: &Rule, describe: impl Fn(&Selector) -> String) -> Value {
 fn override_to_json(rule: &RuleDefinition) -> Value {
     let name = rule.name.rsplit('/').next().unwrap_or_default();
     let only: Vec<_> = rule.only.iter().map(ToString::to_string).collect();
-    let mut json = json!({ "name": name, "for": only, "counters": rule.shares_counters.then_some("shared") });
-    limit_kinds::add_json(&rule.windows, &mut json);
+    let mut json =
+        json!({ "name": name, "for": only, "counters": rule.uses_parent_counters.then_some("shared") });
+    limit_kinds::add_limits_json(&rule.windows, &mut json);
     json
 }
 

@@ -9,9 +9,9 @@ use super::settings as keys;
 use super::token_costs::allow_dollar_amounts;
 use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::schema::section_reader::{Section, Spanned};
-use crate::sections::syntax::window_limit;
-use crate::text::format::{period_text, text};
-use crate::text::scalars::{duration, integer};
+use crate::sections::syntax::parse_window_limit;
+use crate::text::format::{format_period, text};
+use crate::text::scalars::{duration, integer_parser};
 
 /// The keys that this module reads and writes.
 pub(crate) const SETTING_KEYS: [&str; 5] = ["rate", "burst", "concurrent", "queue", "ban"];
@@ -26,21 +26,21 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> Vec<Spanned<WindowLimit>> {
     let limits = [
-        bucket(section, counts_money, report),
-        concurrency(section),
-        queue(section, report),
-        ban(section, report),
+        read_token_bucket(section, counts_money, report),
+        read_concurrency_limit(section),
+        read_queue(section, report),
+        read_ban(section, report),
     ];
     limits.into_iter().flatten().collect()
 }
 
-fn bucket(
+fn read_token_bucket(
     section: &mut Section<'_>,
     counts_money: bool,
     report: &ErrorCollector,
 ) -> Option<Spanned<WindowLimit>> {
-    let rate = section.value("rate", allow_dollar_amounts(counts_money, window_limit));
-    let parse_burst = integer(1..=keys::BURST_MAX);
+    let rate = section.value("rate", allow_dollar_amounts(counts_money, parse_window_limit));
+    let parse_burst = integer_parser(1..=keys::BURST_MAX);
     let burst = section.value("burst", allow_dollar_amounts(counts_money, &parse_burst));
     if section.has("burst") && !section.has("rate") {
         let remedy = "set `rate`, such as `10/second`, or remove this key";
@@ -54,19 +54,20 @@ fn bucket(
     Some(Spanned { value, at: rate.at })
 }
 
-fn concurrency(section: &mut Section<'_>) -> Option<Spanned<WindowLimit>> {
-    let Spanned { value, at } = section.value("concurrent", integer(1..=keys::CONCURRENT_MAX))?;
+fn read_concurrency_limit(section: &mut Section<'_>) -> Option<Spanned<WindowLimit>> {
+    let Spanned { value, at } =
+        section.value("concurrent", integer_parser(1..=keys::CONCURRENCY_LIMIT_MAX))?;
     let value = WindowLimit::concurrent(Limit::try_new(value)?);
     Some(Spanned { value, at })
 }
 
-fn queue(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<WindowLimit>> {
+fn read_queue(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<WindowLimit>> {
     let (is_set, mut section) = (parent.has("queue"), parent.section("queue"));
     if is_set {
         section.require("wait", "set the longest wait, such as `1s`");
     }
     let (wait, requests_max) = (
-        section.optional_spanned(&keys::QUEUE_WAIT),
+        section.read_optional_spanned(&keys::QUEUE_WAIT_MAX),
         section.read(&keys::QUEUE_REQUESTS_MAX),
     );
     section.finish();
@@ -76,14 +77,14 @@ fn queue(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<Wi
     Some(Spanned { value, at })
 }
 
-fn ban(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<WindowLimit>> {
+fn read_ban(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<WindowLimit>> {
     let (is_set, mut section) = (parent.has("ban"), parent.section("ban"));
     if is_set {
         section.require("after", "set the number of denials, such as `20/minute`");
         section.require("for", "set the length of a ban, such as `10m`");
     }
     let (after, length) = (
-        section.value("after", window_limit),
+        section.value("after", parse_window_limit),
         section.value("for", duration(BAN_DURATION_RANGE)),
     );
     section.finish();
@@ -118,11 +119,11 @@ pub(crate) fn inherit_queue_and_ban(limits: &mut Vec<WindowLimit>, inherited: &[
 }
 
 /// Adds `limits` to the rule or tier in `json`, in the format of the file.
-pub(crate) fn add_json(limits: &[WindowLimit], json: &mut Value) {
+pub(crate) fn add_limits_json(limits: &[WindowLimit], json: &mut Value) {
     let mut windows = Vec::new();
     for limit in limits {
         let hits = limit.limit.hits();
-        let per_period = format!("{hits}/{}", period_text(limit.period));
+        let per_period = format!("{hits}/{}", format_period(limit.period));
         match limit.kind() {
             LimitKind::Bucket { burst } => (json["rate"], json["burst"]) = (per_period.into(), burst.into()),
             LimitKind::Concurrency => json["concurrent"] = hits.into(),

@@ -1,25 +1,27 @@
 //! The algorithm, shadow mode, response headers and failure policy of a rule.
 
 use serde_json::{Map, Value, json};
-use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
+use weir_rules::{
+    Algorithm, Hits, RequestCostSources, Rule, RuleOptions, SyncFailurePolicy, SyncMode, WindowLimit,
+};
 
 use super::{denied, hits, settings as keys};
 use crate::diagnostics::suggestions;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::replication::bounded::parse_no_share_policy;
-use crate::sections::syntax::{overflow, parse_rule_value};
+use crate::sections::syntax::{parse_overflow_policy, parse_rule_value};
 use crate::text::scalars::BadValue;
 
 /// Reads the options of a rule whose effective sync mode is `mode`.
-pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits) -> RuleOptions {
+pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestCostSources) -> RuleOptions {
     let options = RuleOptions {
-        algorithm: section.value_or("algorithm", algorithm, Algorithm::Fixed),
+        algorithm: section.value_or("algorithm", parse_algorithm, Algorithm::Fixed),
         hits,
         shadow: section.read(&keys::SHADOW_MODE),
         denied: denied::read(section).into(),
         headers: section.optional_value("headers", parse_rule_value),
-        fails: FailPolicy {
-            overflow: section.optional_value("overflow", overflow),
+        fails: SyncFailurePolicy {
+            overflow: section.optional_value("overflow", parse_overflow_policy),
             without_share: section.optional_value("when_without_share", parse_no_share_policy),
         },
     };
@@ -29,7 +31,7 @@ pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits)
     options
 }
 
-fn algorithm(text: &str) -> Result<Algorithm, BadValue> {
+fn parse_algorithm(text: &str) -> Result<Algorithm, BadValue> {
     parse_rule_value(text).map_err(|wrong| BadValue {
         remedy: suggestions::algorithm_hint(text).to_owned(),
         ..wrong
@@ -37,7 +39,7 @@ fn algorithm(text: &str) -> Result<Algorithm, BadValue> {
 }
 
 /// Reports the options that would have no effect on these `limits`.
-pub(crate) fn check_limits(
+pub(crate) fn check_options_against_limits(
     section: &Section<'_>,
     (options, hits): (&RuleOptions, Hits),
     limits: &[Spanned<WindowLimit>],
@@ -49,7 +51,7 @@ pub(crate) fn check_limits(
     if options.algorithm == Algorithm::Sliding && limits.iter().all(|found| !found.value.is_window()) {
         section.reject("algorithm", "applies only to `windows`", "remove this key");
     }
-    let has_costs = options.hits != RequestHits::default() || hits != Hits::ONE;
+    let has_costs = options.hits != RequestCostSources::default() || hits != Hits::ONE;
     if has_costs && limits.iter().all(|found| found.value.cost_max().is_none()) {
         let problem = "a request takes one `concurrent` slot whatever its cost";
         section.reject("hits", problem, "remove this key, or add `windows` or `rate`");
@@ -57,7 +59,7 @@ pub(crate) fn check_limits(
 }
 
 /// Adds the options of `rule` to `json`, in the format of the file.
-pub(crate) fn add_json(rule: &Rule, json: &mut Value) {
+pub(crate) fn add_options_json(rule: &Rule, json: &mut Value) {
     let options = &rule.options;
     json["hits"] = hits::to_json(rule.hits, &options.hits);
     let fields = json!({

@@ -13,7 +13,7 @@ use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
 use crate::schema::section_reader::{Section, Spanned};
-use crate::sections::names::{NameRegistry, unique_name};
+use crate::sections::names::{NameRegistry, read_unique_name};
 use crate::text::scalars::{BadValue, invalid};
 
 /// An entry of `overrides`: a tier that replaces the limits of its rule for some clients.
@@ -51,7 +51,7 @@ impl TierConfig {
                 rule: released,
                 only: self.selectors,
                 within: rule.only.clone(),
-                shares_counters: self.shares_counters,
+                uses_parent_counters: self.shares_counters,
                 ..rule.clone()
             },
             locations: self.locations,
@@ -69,7 +69,7 @@ pub(crate) fn read(
     let mut known = HashMap::new();
     let sections = section.sections("overrides").into_iter();
     let one = |mut section: Section<'_>| {
-        let name = unique_name(&mut section, &mut known, report);
+        let name = read_unique_name(&mut section, &mut known, report);
         section.require("for", "list the clients to match, such as `group:paid`");
         let (only, selectors) = selectors::read_list(&mut section, "for", report);
         let shares_counters = section.value_or("counters", parse_shares_counters, false);
@@ -77,10 +77,10 @@ pub(crate) fn read(
             let remedy = "set `mode: gossip` on the rule";
             section.reject("counters", SHARED_COUNTERS_ERROR, remedy);
         }
-        names.add_refs(only.iter());
-        let counts_money = hits.token_cost.as_deref().is_some_and(TokenCost::is_money);
+        names.add_selector_refs(only.iter());
+        let counts_money = hits.llm_token_cost.as_deref().is_some_and(TokenCost::is_money);
         let windows = windows::read(&mut section, modes, counts_money, report);
-        hits.check(windows.as_deref().unwrap_or_default(), report);
+        hits.check_against_limits(windows.as_deref().unwrap_or_default(), report);
         let locations = RuleLocations::new(&section);
         section.finish();
         Some(TierConfig {

@@ -13,14 +13,14 @@ pub(crate) struct ParsedRule {
 /// The locations of a rule and of the keys that later checks report errors at.
 pub(super) struct RuleLocations {
     pub(super) rule: Location,
-    keys: [Location; 7],
+    key_locations: [Location; 7],
 }
 
 impl RuleLocations {
     pub(super) fn new(section: &Section<'_>) -> Self {
         Self {
             rule: section.at.clone(),
-            keys: ["by", "for", "exempt", "deny", "one_of", "report", "counters"]
+            key_locations: ["by", "for", "exempt", "deny", "one_of", "report", "counters"]
                 .map(|key| section.locate(key)),
         }
     }
@@ -28,7 +28,7 @@ impl RuleLocations {
     /// Returns the location of `key`, or that of the rule if it is absent.
     pub(super) fn locate(&self, key: &str) -> Location {
         let wanted = self.rule.child(key);
-        let found = self.keys.iter().find(|at| at.path == wanted.path);
+        let found = self.key_locations.iter().find(|at| at.path == wanted.path);
         found.cloned().unwrap_or(wanted)
     }
 }

@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 
 use weir_auth::CredentialSource;
-use weir_rules::{CountBy, KeyPart, MissingPolicy, RuleScope, Selector};
+use weir_rules::{CountBy, KeyPart, MissingKeyPolicy, RuleScope, Selector};
 
 use super::positions::ParsedRule;
 use super::selectors::GlobalSelectors;
 use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
-use crate::model::extensions::Extensions;
+use crate::model::extensions::ExtraRouteAndConsumerSettings;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selection::covers_scope_of;
@@ -19,7 +19,7 @@ use crate::schema::section_reader::Spanned;
 #[derive(Clone, Copy)]
 struct ReachabilityContext<'c> {
     routes: &'c [RouteConfig],
-    extensions: &'c Extensions,
+    extensions: &'c ExtraRouteAndConsumerSettings,
     global_selectors: &'c GlobalSelectors,
     /// Whether `/v1/check` is enabled, whose callers can name a consumer.
     has_check_api: bool,
@@ -28,7 +28,7 @@ struct ReachabilityContext<'c> {
 /// Reports rules that no request can match, and consumer or group selectors that no route authenticates.
 pub(crate) fn check_reachable(
     parsed: &[ParsedRule],
-    (routes, extensions): (&[RouteConfig], &Extensions),
+    (routes, extensions): (&[RouteConfig], &ExtraRouteAndConsumerSettings),
     global: &GlobalSelectors,
     has_check_api: bool,
     report: &ErrorCollector,
@@ -54,7 +54,7 @@ impl ReachabilityContext<'_> {
         let rule = &parsed.rule;
         for (key, list) in rule.declared_selector_lists() {
             let at = parsed.locations.locate(key);
-            let selectors = list.iter().filter_map(RuleSelector::as_basic);
+            let selectors = list.iter().filter_map(RuleSelector::as_request_attribute);
             self.check_has_auth(&at, selectors, &rule.scope, report);
             if list.iter().any(|it| matches!(it, RuleSelector::Claim { .. }))
                 && !self.accepts_jwt(&rule.scope)
@@ -69,10 +69,10 @@ impl ReachabilityContext<'_> {
         }
         let by_caller =
             |part: &CountBy| matches!(part, CountBy::Consumer | CountBy::Credential | CountBy::Claim(_));
-        let by_group = rule.count_by.key_parts().contains(&KeyPart::Group);
+        let by_group = rule.count_by.key_parts().contains(&KeyPart::ConsumerGroup);
         let needs_caller =
-            rule.missing != MissingPolicy::Ip && (by_group || rule.count_by.parts().iter().any(by_caller));
-        if needs_caller && rule.overrides.is_none() && !self.has_auth(&rule.scope) {
+            rule.missing != MissingKeyPolicy::Ip && (by_group || rule.count_by.parts().iter().any(by_caller));
+        if needs_caller && rule.overrides.is_none() && !self.has_route_with_auth(&rule.scope) {
             report.error(&parsed.locations.locate("by"), NO_AUTH_PROBLEM, NO_AUTH_REMEDY);
         }
         // A claim, a certificate or a model can belong to any client.
@@ -112,12 +112,12 @@ impl ReachabilityContext<'_> {
         report: &ErrorCollector,
     ) {
         let by_caller = |who: &Selector| matches!(who, Selector::Consumer(_) | Selector::Group(_));
-        if selectors.any(by_caller) && !self.has_auth(scope) {
+        if selectors.any(by_caller) && !self.has_route_with_auth(scope) {
             report.error(at, NO_AUTH_PROBLEM, NO_AUTH_REMEDY);
         }
     }
 
-    fn has_auth(self, scope: &RuleScope) -> bool {
+    fn has_route_with_auth(self, scope: &RuleScope) -> bool {
         self.has_check_api || self.has_route(scope, |route| route.auth.is_some())
     }
 

@@ -9,9 +9,9 @@ use crate::maxima;
 use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
-use crate::sections::names::{NameRegistry, unique_name};
-use crate::sections::syntax::{parse_rule_value, sync_mode};
-use crate::text::scalars::{BadValue, boolean, parse_name};
+use crate::sections::names::{NameRegistry, read_unique_name};
+use crate::sections::syntax::{parse_rule_value, parse_sync_mode};
+use crate::text::scalars::{BadValue, parse_boolean, parse_name};
 
 /// Reads one rule, and returns its tiers followed by the rule. The rule uses the cluster's sync mode unless it sets its own.
 pub(crate) fn read(
@@ -20,21 +20,21 @@ pub(crate) fn read(
     (cluster_mode, bounded): (SyncMode, &BoundedConfig),
     report: &ErrorCollector,
 ) -> Vec<ParsedRule> {
-    let name = unique_name(&mut section, &mut names.rules, report);
+    let name = read_unique_name(&mut section, &mut names.rule_locations, report);
     let by = count_by::read(&mut section, report);
     let scope = read_scope(&mut section, names, report);
     let lists = selectors::read(&mut section, names, report);
 
-    let mode = section.optional_value("mode", sync_mode);
+    let mode = section.optional_value("mode", parse_sync_mode);
     let modes = (mode.unwrap_or(cluster_mode), bounded);
-    let counts_money = token_costs::counts_money(&section);
+    let counts_money = token_costs::has_dollar_limits(&section);
     let windows = windows::read(&mut section, modes, counts_money, report);
     let hits = hits::read(&mut section, counts_money, report);
     let (reports, report_period) = section.value_or("report", parse_usage_report, (false, None));
     let limits = windows.as_deref().unwrap_or_default();
-    hits.check(limits, report);
+    hits.check_against_limits(limits, report);
     let options = options::read(&mut section, modes.0, hits.cost_sources.clone());
-    options::check_limits(&section, (&options, hits.default_cost), limits);
+    options::check_options_against_limits(&section, (&options, hits.default_cost), limits);
 
     let overrides = overrides::read(&mut section, names, (modes, &hits), report);
     let locations = RuleLocations::new(&section);
@@ -50,9 +50,9 @@ pub(crate) fn read(
         deny: selectors::basic_selectors(&lists.deny),
         one_of: lists.exclusive_group,
         count_by: by.count_by,
-        missing: by.missing,
-        ipv4_prefix: by.ipv4_prefix,
-        ipv6_prefix: by.ipv6_prefix,
+        missing: by.missing_key_policy,
+        ipv4_prefix: by.ipv4_prefix_len,
+        ipv6_prefix: by.ipv6_prefix_len,
 
         mode,
         hits: hits.default_cost,
@@ -62,11 +62,11 @@ pub(crate) fn read(
     };
     let rule = RuleDefinition {
         only: lists.applies_to,
-        exempt: lists.exempt,
-        deny: lists.deny,
-        hits_by_route,
-        holds_hits: hits.hold_false_at.is_none(),
-        token_cost: hits.token_cost,
+        exempt_selectors: lists.exempt,
+        deny_selectors: lists.deny,
+        cost_by_route: hits_by_route,
+        holds_hits: hits.hold_disabled_location.is_none(),
+        llm_token_cost: hits.llm_token_cost,
         reports_usage: reports,
         report_period,
         ..rule.into()
@@ -91,7 +91,7 @@ pub(crate) fn read(
 
 /// Returns whether usage is reported, and the period if `text` names one.
 fn parse_usage_report(text: &str) -> Result<(bool, Option<Period>), BadValue> {
-    if let Ok(reports) = boolean(text) {
+    if let Ok(reports) = parse_boolean(text) {
         return Ok((reports, None));
     }
     let period = parse_rule_value(text).map_err(|wrong| BadValue {
@@ -103,7 +103,7 @@ fn parse_usage_report(text: &str) -> Result<(bool, Option<Period>), BadValue> {
 
 /// Reads the scope of a rule from `route` or `upstream`.
 fn read_scope(section: &mut Section<'_>, names: &mut NameRegistry, report: &ErrorCollector) -> RuleScope {
-    let routes = section.values_up_to("route", maxima::ROUTES, parse_name);
+    let routes = section.read_spanned_values_up_to("route", maxima::ROUTES_MAX, parse_name);
     let upstream = section.value("upstream", parse_name);
     if let (Some(_), Some(upstream)) = (&routes, &upstream) {
         let problem = "`route` and `upstream` are mutually exclusive";

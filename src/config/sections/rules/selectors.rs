@@ -7,7 +7,7 @@ use crate::model::rules::selector::RuleSelector;
 use crate::request::path::EscapedSlashes;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::sections::routes::values::exact_path;
+use crate::sections::routes::values::exact_path_parser;
 use crate::text::scalars::{BadValue, fail, parse_name, sanitize_for_message};
 
 /// The maximum length of a selector in bytes. A header value in one may be a token.
@@ -41,7 +41,7 @@ pub(crate) fn read(
         check_rule_can_apply(&only, [("exempt", &exempt), ("deny", &deny)], report);
     }
     let one_of = section.value("one_of", parse_name);
-    names.add_refs(only.iter().chain(&exempt).chain(&deny));
+    names.add_selector_refs(only.iter().chain(&exempt).chain(&deny));
     SelectorLists {
         applies_to: concat(only, more_only),
         exempt: concat(exempt, more_exempt),
@@ -73,9 +73,9 @@ pub(crate) fn read_list(
 ) -> (Vec<Spanned<Selector>>, Vec<RuleSelector>) {
     section.reject_empty_list(key, "add at least one entry, or remove the key");
     let (mut basic, mut selectors) = (Vec::new(), Vec::new());
-    for Spanned { value, at } in section.items(key, parse_selector) {
+    for Spanned { value, at } in section.read_spanned_list(key, parse_selector) {
         match value {
-            RuleSelector::Basic(value) => basic.push(Spanned { value, at }),
+            RuleSelector::RequestAttribute(value) => basic.push(Spanned { value, at }),
             selector => selectors.push(selector),
         }
     }
@@ -129,13 +129,18 @@ const ALL_NETWORKS: [&str; 2] = ["0.0.0.0/0", "::/0"];
 
 /// Concatenates the basic and the extended selectors of a list.
 pub(crate) fn concat(basic: Vec<Spanned<Selector>>, extended: Vec<RuleSelector>) -> Vec<RuleSelector> {
-    let basic = basic.into_iter().map(|found| RuleSelector::Basic(found.value));
+    let basic = basic
+        .into_iter()
+        .map(|found| RuleSelector::RequestAttribute(found.value));
     basic.chain(extended).collect()
 }
 
 /// Returns the selectors that the public [`Selector`] type can express.
 pub(crate) fn basic_selectors(list: &[RuleSelector]) -> Vec<Selector> {
-    list.iter().filter_map(RuleSelector::as_basic).cloned().collect()
+    list.iter()
+        .filter_map(RuleSelector::as_request_attribute)
+        .cloned()
+        .collect()
 }
 
 /// Parses one selector. Errors never include a header value, which may be a secret.
@@ -148,9 +153,11 @@ fn parse_selector(text: &str) -> Result<RuleSelector, BadValue> {
     }
     match text.parse() {
         // Normalize it like a request path. The routing settings decide how encoded slashes are handled.
-        Ok(RuleSelector::Basic(Selector::Path(path))) => exact_path(EscapedSlashes::Pass)(&path)
-            .map(Selector::Path)
-            .map(RuleSelector::Basic),
+        Ok(RuleSelector::RequestAttribute(Selector::Path(path))) => {
+            exact_path_parser(EscapedSlashes::Pass)(&path)
+                .map(Selector::Path)
+                .map(RuleSelector::RequestAttribute)
+        }
         Ok(selector) => Ok(selector),
         Err(RuleError(problem)) => fail(problem, ""),
     }

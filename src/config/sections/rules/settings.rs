@@ -15,50 +15,50 @@ use crate::schema::values::ValueType::{
 use crate::sections::replication::bounded::NO_SHARE_POLICIES;
 use crate::sections::replication::sync::SYNC_MODES;
 
-pub(crate) static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
+pub(crate) static IPV4_PREFIX_LEN: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
     .doc("Per-rule IPv4 prefix length.")
     .default_doc("as in `limits`")
-    .typed();
+    .into_typed_setting();
 
-pub(crate) static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
+pub(crate) static IPV6_PREFIX_LEN: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
     .doc("Per-rule IPv6 prefix length.")
     .default_doc("as in `limits`")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static SHADOW_MODE: Setting<bool> = key("shadow", Boolean)
     .doc("[Shadow mode](limits.md#shadow-mode) (dry run): count without denying.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 const COST_MAX: u64 = Hits::MAX as u64;
 /// The maximum size of a token bucket: two requests of the largest cost.
 pub(crate) const BURST_MAX: u64 = 2 * COST_MAX;
 /// The maximum concurrency limit, which exceeds the number of connections of any cluster.
-pub(crate) const CONCURRENT_MAX: u64 = 100_000_000;
+pub(crate) const CONCURRENCY_LIMIT_MAX: u64 = 100_000_000;
 
-const RATE: Key = key("rate", Text(&WINDOW_LIMIT))
+const BUCKET_RATE_KEY: Key = key("rate", Text(&WINDOW_LIMIT))
     .doc("Refill rate of a [token bucket](algorithms.md#token-bucket). Not in bounded mode.");
 
 const BURST_SIZE: ValueType = AnyOf(&[Integer(1, BURST_MAX), Text(&DOLLARS)]);
 
-const BURST: Key = key("burst", BURST_SIZE)
+const BUCKET_BURST_KEY: Key = key("burst", BURST_SIZE)
     .doc("Size of the token bucket: at most the tokens of 31 days.")
     .default_doc("the number in `rate`");
 
-const CONCURRENT: Key = key("concurrent", Integer(1, CONCURRENT_MAX))
+const CONCURRENCY_LIMIT_KEY: Key = key("concurrent", Integer(1, CONCURRENCY_LIMIT_MAX))
     .doc("[Requests, streams and WebSockets in flight](algorithms.md#concurrency-limit) per key. Not in bounded mode.");
 
-pub(crate) static QUEUE_WAIT: Setting<Duration> = key("wait", ValueType::Duration("100ms", "5m"))
+pub(crate) static QUEUE_WAIT_MAX: Setting<Duration> = key("wait", ValueType::Duration("100ms", "5m"))
     .doc("Longest time in the queue.")
     .required()
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static QUEUE_REQUESTS_MAX: Setting<u64> = key("requests_max", Integer(1, 65_536))
     .doc("Queue length per key on each node.")
     .default("1000")
-    .typed();
+    .into_typed_setting();
 
-static QUEUE: Settings = section("queue", &[QUEUE_WAIT.key, QUEUE_REQUESTS_MAX.key]);
+static QUEUE: Settings = section("queue", &[QUEUE_WAIT_MAX.key, QUEUE_REQUESTS_MAX.key]);
 
 static BAN: Settings = section(
     "ban",
@@ -105,8 +105,8 @@ pub(crate) static RULE: Settings = section(
                  returns 403.",
             )
             .default("ip"),
-        IPV4_PREFIX.key,
-        IPV6_PREFIX.key,
+        IPV4_PREFIX_LEN.key,
+        IPV6_PREFIX_LEN.key,
         key("windows", List(&Text(&WINDOW_LIMIT)))
             .doc(
                 "1 to 12 limits. Periods: `second`, `minute`, `hour`, `day`, `week`, `month`, `year`, or a \
@@ -115,9 +115,9 @@ pub(crate) static RULE: Settings = section(
                  cannot have lower limits.",
             )
             .default_doc("required without `rate` or `concurrent`"),
-        RATE,
-        BURST,
-        CONCURRENT,
+        BUCKET_RATE_KEY,
+        BUCKET_BURST_KEY,
+        CONCURRENCY_LIMIT_KEY,
         key("queue", Object(&QUEUE))
             .doc("[Delay requests](limits.md#queue-requests) instead of denying them."),
         key("ban", Object(&BAN))
@@ -125,14 +125,14 @@ pub(crate) static RULE: Settings = section(
         key("algorithm", Enum(&["fixed", "sliding"]))
             .doc("Fixed or [sliding window](algorithms.md#sliding-window). Bounded mode requires `fixed`.")
             .default("fixed"),
-        key("hits", AnyOf(&[Integer(1, COST_MAX), Object(&HITS)]))
+        key("hits", AnyOf(&[Integer(1, COST_MAX), Object(&REQUEST_COST_SECTION)]))
             .doc("[Request cost](limits.md#request-cost), at most the smallest limit.")
             .default("1"),
         SHADOW_MODE.key,
         key("report", AnyOf(&[Boolean, Text(&PERIOD)]))
             .doc("Keep [usage reports](customers.md#usage-reports): for the periods of the rule's and its plans' windows, or for this period.")
             .default("false"),
-        key("denied", Object(&DENIED))
+        key("denied", Object(&DENIAL_RESPONSE_SECTION))
             .doc("[Custom 429 response](limits.md#customize-the-429-response).")
             .mark_client_visible(),
         key("headers", Enum(&["kong", "ietf", "both", "none"]))
@@ -161,67 +161,67 @@ pub(crate) static RULE: Settings = section(
         key("deny", List(&Text(&SELECTOR)))
             .doc("Clients rejected with 403 where the rule applies."),
         key("one_of", Text(&NAME_REF)).doc("Rule group: only its first matching rule applies."),
-        key("overrides", ObjectList(&OVERRIDE))
+        key("overrides", ObjectList(&TIER_SECTION))
             .doc("[Plans](customers.md#plans). The first match replaces the rule's limits."),
     ],
 );
 
-pub(crate) static HIDE_RESPONSE_HEADER: Setting<bool> = key("hide_response_header", Boolean)
+pub(crate) static HIDE_COST_RESPONSE_HEADER: Setting<bool> = key("hide_response_header", Boolean)
     .doc("Remove `response_header` from the response.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
-pub(crate) static HOLD_COST: Setting<bool> = key("hold", Boolean)
+pub(crate) static HOLD_COST_UNTIL_RESPONSE: Setting<bool> = key("hold", Boolean)
     .doc("Hold the cost until the response. With `false`, parallel requests can exceed the limit.")
     .default("true")
-    .typed();
+    .into_typed_setting();
 
-const COST: ValueType = AnyOf(&[Integer(1, COST_MAX), Text(&DOLLARS)]);
+const COST_TYPE: ValueType = AnyOf(&[Integer(1, COST_MAX), Text(&DOLLARS)]);
 
-static HITS: Settings = section(
+static REQUEST_COST_SECTION: Settings = section(
     "hits",
     &[
-        key("all", COST).doc("Default cost.").default("1"),
-        key("by_method", MapOf(&COST)).doc("Cost per HTTP method."),
-        key("by_route", MapOf(&COST))
+        key("all", COST_TYPE).doc("Default cost.").default("1"),
+        key("by_method", MapOf(&COST_TYPE)).doc("Cost per HTTP method."),
+        key("by_route", MapOf(&COST_TYPE))
             .doc("Cost per route. If the method has a cost too, the higher one applies."),
         key("request_header", Text(&HEADER_NAME)).doc("Request header with the cost. Can only raise it."),
         key("response_header", Text(&HEADER_NAME)).doc("Upstream response header with the cost."),
-        HIDE_RESPONSE_HEADER.key,
+        HIDE_COST_RESPONSE_HEADER.key,
         key("statuses", List(&Text(&COUNTED_STATUSES)))
             .doc("Count only these response statuses.")
             .default_doc("all"),
-        HOLD_COST.key,
+        HOLD_COST_UNTIL_RESPONSE.key,
         key("usage", Enum(&["tokens", "cost"]))
             .doc("Charge the [LLM tokens](llm.md) of the response, or their price, with limits such as `$200/month`. Requires `all`, which is held until then."),
-        key("prices", MapOf(&Object(&PRICES)))
+        key("prices", MapOf(&Object(&MODEL_PRICES_SECTION)))
             .doc("For `usage: cost`: [prices](llm.md#prices) by prefix of the response's model. Other models pay the highest prices."),
     ],
 );
 
 /// The maximum price of a million tokens, high enough for currencies with small units.
-pub(crate) const PRICE_MAX: u32 = 1_000_000;
-const PRICE: ValueType = AnyOf(&[Fraction(0, PRICE_MAX * 1000), Text(&DOLLARS)]);
+pub(crate) const MODEL_PRICE_MAX: u32 = 1_000_000;
+const MODEL_PRICE_TYPE: ValueType = AnyOf(&[Fraction(0, MODEL_PRICE_MAX * 1000), Text(&DOLLARS)]);
 
-static PRICES: Settings = section(
+static MODEL_PRICES_SECTION: Settings = section(
     "prices",
     &[
-        key("input", PRICE)
+        key("input", MODEL_PRICE_TYPE)
             .doc("Price of a million uncached input tokens.")
             .required(),
-        key("cache_read", PRICE)
+        key("cache_read", MODEL_PRICE_TYPE)
             .doc("Price of a million tokens read from the prompt cache.")
             .default_doc("`input`"),
-        key("cache_write", PRICE)
+        key("cache_write", MODEL_PRICE_TYPE)
             .doc("Price of a million tokens written to the prompt cache.")
             .default_doc("`input`"),
-        key("output", PRICE)
+        key("output", MODEL_PRICE_TYPE)
             .doc("Price of a million output tokens.")
             .required(),
     ],
 );
 
-static DENIED: Settings = section(
+static DENIAL_RESPONSE_SECTION: Settings = section(
     "denied",
     &[
         key("status", Integer(400, 599))
@@ -237,7 +237,7 @@ static DENIED: Settings = section(
     ],
 );
 
-static OVERRIDE: Settings = section(
+static TIER_SECTION: Settings = section(
     "override",
     &[
         key("name", Text(&NAME))
@@ -249,9 +249,9 @@ static OVERRIDE: Settings = section(
         key("windows", List(&Text(&WINDOW_LIMIT)))
             .doc("Limits, as in rules.")
             .default_doc("required without `rate` or `concurrent`"),
-        RATE,
-        BURST,
-        CONCURRENT,
+        BUCKET_RATE_KEY,
+        BUCKET_BURST_KEY,
+        CONCURRENCY_LIMIT_KEY,
         key("counters", Enum(&["separate", "shared"]))
             .doc("`shared` counts in the rule's windows of the same period, so a change of plan keeps the usage. Not in bounded mode.")
             .default("separate"),

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use weir_rules::{Money, Price, RuleError, TokenCost};
+use weir_rules::{MicroDollars, Price, RuleError, TokenCost};
 
-use super::settings::PRICE_MAX;
+use super::settings::MODEL_PRICE_MAX;
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::routes::llm::check_model_pattern;
 use crate::schema::section_reader::Section;
@@ -16,24 +16,26 @@ use crate::text::scalars::{BadValue, bool_to_on_off, fail, invalid, sanitize_for
 const MODELS_MAX: usize = 10_000;
 
 /// Returns whether `rule` has `hits.usage: cost`, without marking the key as read.
-pub(crate) fn counts_money(rule: &Section<'_>) -> bool {
+pub(crate) fn has_dollar_limits(rule: &Section<'_>) -> bool {
     let hits = rule.peek("hits");
     let usage = hits.and_then(|hits| hits.get("usage")?.node.as_text());
-    usage.is_some_and(|text| is_priced(text) == Ok(true))
+    usage.is_some_and(|text| parse_usage_is_priced(text) == Ok(true))
 }
 
-/// Wraps the parser `read` so that it also accepts amounts in dollars if `counts_money` is set.
+/// Wraps the parser `read` so that it also accepts amounts in dollars if `has_dollar_limits` is set.
 pub(crate) fn allow_dollar_amounts<T>(
     counts_money: bool,
     read: impl Fn(&str) -> Result<T, BadValue> + Copy,
 ) -> impl Fn(&str) -> Result<T, BadValue> + Copy {
-    move |text| read(&Money::to_hits(text, counts_money).or_else(|RuleError(problem)| fail(problem, ""))?)
+    move |text| {
+        read(&MicroDollars::to_hits(text, counts_money).or_else(|RuleError(problem)| fail(problem, ""))?)
+    }
 }
 
 /// Reads `usage` and `prices` in the section `hits`.
 pub(crate) fn read(hits: &mut Section<'_>, report: &ErrorCollector) -> Option<Arc<TokenCost>> {
-    let is_priced = hits.value("usage", is_priced);
-    let prices = prices(hits.section("prices"), report);
+    let is_priced = hits.value("usage", parse_usage_is_priced);
+    let prices = read_model_prices(hits.section("prices"), report);
     if is_priced.as_ref().is_some_and(|found| found.value) {
         let remedy = "add the prices per million tokens, such as `prices: {MODEL: {input: 2, output: 10}}`";
         hits.require("prices", remedy);
@@ -51,12 +53,12 @@ pub(crate) fn read(hits: &mut Section<'_>, report: &ErrorCollector) -> Option<Ar
         report.error(&at, "cannot be combined with `usage`", "remove one of them");
     }
     Some(Arc::new(match is_priced {
-        true => TokenCost::Priced(prices),
-        false => TokenCost::PerToken,
+        true => TokenCost::PricedByModel(prices),
+        false => TokenCost::OneHitPerToken,
     }))
 }
 
-fn is_priced(text: &str) -> Result<bool, BadValue> {
+fn parse_usage_is_priced(text: &str) -> Result<bool, BadValue> {
     let problem = || format!("unknown usage `{}`", sanitize_for_message(text));
     match bool_to_on_off(text) {
         "tokens" => Ok(false),
@@ -65,7 +67,7 @@ fn is_priced(text: &str) -> Result<bool, BadValue> {
     }
 }
 
-fn prices(mut section: Section<'_>, report: &ErrorCollector) -> BTreeMap<String, Price> {
+fn read_model_prices(mut section: Section<'_>, report: &ErrorCollector) -> BTreeMap<String, Price> {
     let models = section.keys();
     if models.len() > MODELS_MAX {
         let problem = format!("too many models ({})", models.len());
@@ -74,25 +76,25 @@ fn prices(mut section: Section<'_>, report: &ErrorCollector) -> BTreeMap<String,
     }
     let read_model = |model| {
         let mut prices = section.section(model);
-        if model.len() > TokenCost::MODEL_BYTES_MAX
+        if model.len() > TokenCost::MODEL_NAME_BYTES_MAX
             || model.is_empty()
             || model.contains('*') && check_model_pattern(model).is_err()
         {
             let remedy = format!(
                 "write the first 1 to {} bytes of the model's name, with an optional `*` at the end",
-                TokenCost::MODEL_BYTES_MAX
+                TokenCost::MODEL_NAME_BYTES_MAX
             );
             report.error(&prices.at, "invalid model prefix", remedy);
         }
         prices.require("input", "set the price of a million input tokens");
         let remedy = "set the price of a million output tokens, or 0 for an embedding model";
         prices.require("output", remedy);
-        let input = prices.value_or("input", price, 0);
+        let input = prices.value_or("input", parse_price_millionths, 0);
         let price = Price {
             input,
-            cache_read: prices.value_or("cache_read", price, input),
-            cache_write: prices.value_or("cache_write", price, input),
-            output: prices.value_or("output", price, 0),
+            cache_read: prices.value_or("cache_read", parse_price_millionths, input),
+            cache_write: prices.value_or("cache_write", parse_price_millionths, input),
+            output: prices.value_or("output", parse_price_millionths, 0),
         };
         prices.finish();
         (model.to_owned(), price)
@@ -100,16 +102,16 @@ fn prices(mut section: Section<'_>, report: &ErrorCollector) -> BTreeMap<String,
     models.into_iter().map(read_model).collect()
 }
 
-/// Reads a price as millionths. Up to [`PRICE_MAX`], an `f64` represents six decimal places without loss.
-fn price(text: &str) -> Result<u64, BadValue> {
+/// Reads a price as millionths. Up to [`MODEL_PRICE_MAX`], an `f64` represents six decimal places without loss.
+fn parse_price_millionths(text: &str) -> Result<u64, BadValue> {
     let number = text.strip_prefix('$').unwrap_or(text).parse::<f64>().ok();
-    let number = number.filter(|number| (0.0..=f64::from(PRICE_MAX)).contains(number));
+    let number = number.filter(|number| (0.0..=f64::from(MODEL_PRICE_MAX)).contains(number));
     let millionths = number.map(|number: f64| (number * Price::UNIT as f64).round() as u64);
     if let Some(millionths) = millionths.filter(|millionths| Some(from_millionths(*millionths)) == number) {
         return Ok(millionths);
     }
     let remedy = format!(
-        "write the price of a million tokens as a number from 0 to {PRICE_MAX} with up to 6 decimal places, such as `2.5`"
+        "write the price of a million tokens as a number from 0 to {MODEL_PRICE_MAX} with up to 6 decimal places, such as `2.5`"
     );
     invalid("price", text, remedy)
 }
@@ -120,7 +122,7 @@ fn from_millionths(millionths: u64) -> f64 {
 
 /// Returns the values of `usage` and `prices`.
 pub(crate) fn to_json(cost: &TokenCost) -> (Value, Value) {
-    let TokenCost::Priced(prices) = cost else {
+    let TokenCost::PricedByModel(prices) = cost else {
         return ("tokens".into(), Value::Null);
     };
     let entry = |(model, price): (&String, &Price)| {
@@ -163,10 +165,10 @@ mod tests {
         };
         for rule in &config.limits.rules {
             assert_eq!(
-                rule.token_cost
+                rule.llm_token_cost
                     .as_ref()
                     .unwrap()
-                    .hits(&[(String::new(), million)])
+                    .hits_and_unpriced_model(&[(String::new(), million)])
                     .0,
                 1_000_000_150_000
             );
@@ -228,7 +230,7 @@ mod tests {
                 .contains("known only after")
         );
         let config = read(hits, "").unwrap();
-        assert!(config.mode_conflict(SyncMode::Bounded).is_some());
+        assert!(config.describe_sync_mode_conflict(SyncMode::Bounded).is_some());
         let set = |limit: &str| {
             config.check_rule_windows(&config.limits.rules[0], &[limit.to_owned()], SyncMode::Gossip)
         };

@@ -44,7 +44,7 @@ pub(crate) fn read(
     check_limit_kinds(&limits, mode, report);
     let mut windows = Spanned { value: windows, at };
     check_windows(&windows, report);
-    bounded_mode::check_windows(mode, &windows.value, bounded, report);
+    bounded_mode::check_long_windows(mode, &windows.value, bounded, report);
     windows.value.append(&mut limits);
     Some(windows.value)
 }

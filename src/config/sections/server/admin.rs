@@ -11,7 +11,7 @@ use crate::schema::forms::{ADDRESS, SECRET};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::Text;
-use crate::text::scalars::{secret, socket_addr};
+use crate::text::scalars::{parse_secret, parse_socket_addr};
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .doc("Admin API address. Requires `token` unless loopback.")
@@ -20,9 +20,9 @@ static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .flag("--admin", "ADDR:PORT")
     .help("Admin API address; requires --admin-token unless it is a loopback address")
     .to_json(|config| json!(config.admin.listen))
-    .parse_with(socket_addr);
+    .parse_with(parse_socket_addr);
 
-static TOKEN: Setting<String> = key("token", Text(&SECRET))
+static BEARER_TOKEN: Setting<String> = key("token", Text(&SECRET))
     .doc("Admin token for `/v1/`. Prefer the variable: other users can read process arguments.")
     .flag("--admin-token", "TOKEN")
     .help(
@@ -30,9 +30,9 @@ static TOKEN: Setting<String> = key("token", Text(&SECRET))
          arguments",
     )
     .to_json(|config| json!(config.admin.token))
-    .parse_with(secret);
+    .parse_with(parse_secret);
 
-pub(crate) static ADMIN: Settings = section("admin", &[LISTEN.key, TOKEN.key]);
+pub(crate) static ADMIN: Settings = section("admin", &[LISTEN.key, BEARER_TOKEN.key]);
 
 /// Reads the `admin` section, and checks that its address does not conflict with a proxy listener.
 pub(crate) fn read(
@@ -41,8 +41,8 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> AdminConfig {
     let mut section = root.section("admin");
-    let address = section.optional_spanned(&LISTEN);
-    let token = section.optional_spanned(&TOKEN);
+    let address = section.read_optional_spanned(&LISTEN);
+    let token = section.read_optional_spanned(&BEARER_TOKEN);
     if let Some(address) = &address
         && !address.value.ip().is_loopback()
         && !section.has("token")

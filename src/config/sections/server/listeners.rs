@@ -15,7 +15,7 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Boolean, Enum, List, Object, ObjectList, Text};
 use crate::sections::names::register_name;
 use crate::sections::syntax::{is_host_name, pem};
-use crate::text::scalars::{BadValue, fail, invalid, sanitize_for_message, socket_addr};
+use crate::text::scalars::{BadValue, fail, invalid, parse_socket_addr, sanitize_for_message};
 
 /// The maximum length of a listener name. It equals that of a hostname, so that names can be derived from hostnames.
 const NAME_BYTES_MAX: usize = 253;
@@ -35,7 +35,7 @@ pub(crate) static LISTEN: Setting<SocketAddr> = key(
     let entries = listeners.map(|(index, one)| one.to_json(is_auth(index)));
     entries.collect()
 })
-.parse_with(socket_addr);
+.parse_with(parse_socket_addr);
 
 static PROXY_PROTOCOL: Setting<bool> = key("proxy_protocol", Boolean)
     .doc(
@@ -43,14 +43,14 @@ static PROXY_PROTOCOL: Setting<bool> = key("proxy_protocol", Boolean)
          connections.",
     )
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static FORWARD_AUTH: Setting<bool> = key("forward_auth", Boolean)
     .doc(
         "[Decide the requests of a trusted proxy](keep-your-proxy.md), and respond with 200 instead of forwarding.",
     )
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static LISTENER: Settings = section(
     "listener",
@@ -66,7 +66,7 @@ static LISTENER: Settings = section(
 static FORWARD_CLIENT_CERT: Setting<bool> = key("forward_client_cert", Boolean)
     .doc("Send `X-Forwarded-Client-Cert` upstream.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static TLS: Settings = section(
     "tls",
@@ -146,7 +146,7 @@ pub(crate) fn read(
 }
 
 /// Reports listeners that use the PROXY protocol or forward auth without any trusted proxy, or that combine the two.
-pub(crate) fn check_proxy_trust(
+pub(crate) fn check_trusted_proxies_set(
     listeners: &[Spanned<ListenerConfig>],
     forward_auth: &[usize],
     proxy: &ProxyConfig,
@@ -173,7 +173,7 @@ pub(crate) fn check_proxy_trust(
 }
 
 /// Reads the name of a listener: 1 to 253 ASCII letters, digits, `-`, `_` and `.`.
-pub(crate) fn listener_name(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_listener_name(text: &str) -> Result<String, BadValue> {
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
         Ok(text.to_owned())
@@ -188,12 +188,12 @@ fn listener(
     names: &mut HashMap<String, Location>,
     report: &ErrorCollector,
 ) -> Option<Spanned<ListenerConfig>> {
-    let name = section.value("name", listener_name);
+    let name = section.value("name", parse_listener_name);
     let name = name.and_then(|found| register_name(found, names, report));
     section.require("address", "set an address, such as `0.0.0.0:8443`");
-    let address = section.value("address", socket_addr);
+    let address = section.value("address", parse_socket_addr);
     let tls = if section.has("tls") {
-        Some(tls(section.section("tls"), report))
+        Some(read_tls(section.section("tls"), report))
     } else {
         section.allow_key("tls");
         None
@@ -213,16 +213,16 @@ fn listener(
     Some(Spanned { value, at })
 }
 
-pub(crate) fn tls(mut section: Section<'_>, report: &ErrorCollector) -> Option<TlsConfig> {
+pub(crate) fn read_tls(mut section: Section<'_>, report: &ErrorCollector) -> Option<TlsConfig> {
     let remedy = "add at least one certificate, with `cert` and `key`";
     section.require_elements("certificates", remedy);
-    let certificates = section.sections_up_to("certificates", crate::maxima::CERTIFICATES);
+    let certificates = section.sections_up_to("certificates", crate::maxima::CERTIFICATES_MAX);
     let count = certificates.len();
-    let certificates: Vec<_> = certificates.filter_map(certificate).collect();
-    let min_version = section.value_or("min_version", tls_version, TlsVersion::Tls12);
+    let certificates: Vec<_> = certificates.filter_map(read_certificate).collect();
+    let min_version = section.value_or("min_version", parse_tls_version, TlsVersion::Tls12);
     let ca = section.value("client_ca", pem);
-    let mode = section.value("client_auth", client_auth);
-    let forward = section.optional_spanned(&FORWARD_CLIENT_CERT);
+    let mode = section.value("client_auth", parse_client_auth);
+    let forward = section.read_optional_spanned(&FORWARD_CLIENT_CERT);
     if ca.is_none() && !section.has("client_ca") {
         let problem = "client certificates cannot be verified without `client_ca`";
         let locations = [
@@ -246,12 +246,12 @@ pub(crate) fn tls(mut section: Section<'_>, report: &ErrorCollector) -> Option<T
     })
 }
 
-pub(crate) fn certificate(mut section: Section<'_>) -> Option<CertificateConfig> {
+pub(crate) fn read_certificate(mut section: Section<'_>) -> Option<CertificateConfig> {
     section.require("cert", "set it to a PEM file with the certificate chain");
     section.require("key", "set it to a PEM file with the private key");
     let cert = section.value("cert", pem);
     let key = section.value("key", pem);
-    let hosts = section.values("hosts", certificate_host);
+    let hosts = section.values("hosts", parse_certificate_host);
     section.finish();
     Some(CertificateConfig {
         cert: cert?.value,
@@ -261,7 +261,7 @@ pub(crate) fn certificate(mut section: Section<'_>) -> Option<CertificateConfig>
 }
 
 /// Parses a hostname and converts it to lowercase. Its first label may be `*`.
-fn certificate_host(text: &str) -> Result<String, BadValue> {
+fn parse_certificate_host(text: &str) -> Result<String, BadValue> {
     let host = text.to_ascii_lowercase();
     let name = host.strip_prefix("*.").unwrap_or(&host);
     if is_host_name(name) && !name.ends_with('.') {
@@ -272,7 +272,7 @@ fn certificate_host(text: &str) -> Result<String, BadValue> {
     }
 }
 
-fn tls_version(text: &str) -> Result<TlsVersion, BadValue> {
+fn parse_tls_version(text: &str) -> Result<TlsVersion, BadValue> {
     let problem = || format!("unsupported TLS version `{}`", sanitize_for_message(text));
     match text {
         "1.2" => Ok(TlsVersion::Tls12),
@@ -281,7 +281,7 @@ fn tls_version(text: &str) -> Result<TlsVersion, BadValue> {
     }
 }
 
-pub(crate) fn client_auth(text: &str) -> Result<ClientAuth, BadValue> {
+pub(crate) fn parse_client_auth(text: &str) -> Result<ClientAuth, BadValue> {
     match text {
         "required" => Ok(ClientAuth::Required),
         "optional" => Ok(ClientAuth::Optional),

@@ -18,7 +18,7 @@ pub(crate) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
     .help("Node ID, unique in the cluster: 1 to 64 letters, digits, `-`, `_`, `.`")
     .to_json(|config| json!(config.node_id.as_str()))
     .needs_restart()
-    .parse_with(node_id);
+    .parse_with(parse_node_id);
 
 /// Reads `node_id`, falling back to `POD_NAME` and then to the hostname.
 pub(crate) fn read(
@@ -27,7 +27,7 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> Option<NodeId> {
     if root.has("node_id") {
-        return root.optional(&NODE_ID);
+        return root.read_optional(&NODE_ID);
     }
     root.allow_key("node_id");
     let pod = surroundings.pod_name.as_deref();
@@ -49,7 +49,7 @@ pub(crate) fn read(
         .ok()
 }
 
-fn node_id(text: &str) -> Result<NodeId, BadValue> {
+fn parse_node_id(text: &str) -> Result<NodeId, BadValue> {
     text.parse()
         .or_else(|error| fail(format!("`{}`: {error}", sanitize_for_message(text)), ""))
 }

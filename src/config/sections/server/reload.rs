@@ -6,7 +6,7 @@ use crate::model::server::ReloadConfig;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Duration as Between, Enum};
-use crate::text::format::duration_or;
+use crate::text::format::duration_json_or;
 
 static INTERVAL: Setting<Option<Duration>> = key("interval", AnyOf(&[Enum(&["never"]), Between("1s", "1h")]))
     .doc(
@@ -20,8 +20,8 @@ static INTERVAL: Setting<Option<Duration>> = key("interval", AnyOf(&[Enum(&["nev
         "Interval for polling the configuration file for changes (hot reload); with `never`, only SIGHUP \
      reloads",
     )
-    .to_json(|config| duration_or(config.reload.interval, "never"))
-    .typed();
+    .to_json(|config| duration_json_or(config.reload.interval, "never"))
+    .into_typed_setting();
 
 pub(crate) static RELOAD: Settings = section("reload", &[INTERVAL.key]);
 

@@ -15,29 +15,29 @@ pub(crate) static CONNECT_TIMEOUT: Setting<Duration> = key("connect_timeout", Be
     .doc("Connect timeout.")
     // Connecting takes milliseconds within a data center. Two seconds survive one lost SYN, which is resent after one.
     .default("2s")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> = key("response_timeout", Between("1ms", "1day"))
     .doc("Timeout for response headers.")
     // The default of nginx and Kong.
     .default("1m")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout", Between("1ms", "1day"))
     .doc("Timeout for stalled bodies during a response.")
     // A body that stalls this long is unlikely to resume. nginx and HAProxy's guides use the same value.
     .default("1m")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static TOTAL_TIMEOUT: Setting<Duration> = key("total_timeout", Between("1ms", "1day"))
     .doc("Overall request timeout, including retries. Overrides shorter [default timeouts](upstreams.md#timeouts).")
-    .typed();
+    .into_typed_setting();
 
-pub(crate) static IDLE_CONNECTIONS: Setting<usize> = key("idle_connections", Integer(0, 65_536))
+pub(crate) static IDLE_CONNECTIONS_MAX: Setting<usize> = key("idle_connections", Integer(0, 65_536))
     .doc("Idle connection pool size per endpoint and worker.")
     // The default `connections_max`: a smaller pool closes connections that the next burst reopens. Unused ones time out.
     .default("1024")
-    .typed();
+    .into_typed_setting();
 
 /// The idle timeout of pooled connections. The maximum is below that of most servers: 75 s in nginx, 60 s in load balancers.
 pub(crate) static IDLE_CONNECTION_TIMEOUT: Setting<Duration> =
@@ -47,30 +47,30 @@ pub(crate) static IDLE_CONNECTION_TIMEOUT: Setting<Duration> =
              server's.",
         )
         .default_doc("50s")
-        .typed();
+        .into_typed_setting();
 
 pub(crate) static CONNECTIONS_MAX: Setting<u32> = key("connections_max", Integer(1, 1_000_000))
     .doc("Circuit breaker: maximum connections per endpoint, split among workers (at least one each).")
     // Envoy's default. It bounds sockets, and exceeds the concurrency of one server.
     .default("1024")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static PENDING_REQUESTS_MAX: Setting<u32> = key("pending_max", Integer(0, 1_000_000))
     .doc("Maximum requests queued for a connection, per worker.")
     // Equal to the default `connections_max`. Requests in a longer queue would only time out.
     .default("1024")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static PENDING_REQUEST_TIMEOUT: Setting<Duration> = key("pending_timeout", Between("1ms", "5m"))
     .doc("Queue timeout.")
     // After a second without a connection, failing the request is better than waiting.
     .default("1s")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static SLOW_START: Setting<Duration> = key("slow_start", Between("0s", "1h"))
     .doc("Traffic ramp-up time for new or recovered endpoints. Incompatible with `hash`.")
     .default("0s")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static UPSTREAM: Settings = section(
     "upstream",
@@ -95,7 +95,7 @@ pub(crate) static UPSTREAM: Settings = section(
         RESPONSE_TIMEOUT.key,
         IDLE_TIMEOUT.key,
         TOTAL_TIMEOUT.key,
-        IDLE_CONNECTIONS.key,
+        IDLE_CONNECTIONS_MAX.key,
         IDLE_CONNECTION_TIMEOUT.key,
         CONNECTIONS_MAX.key,
         PENDING_REQUESTS_MAX.key,
@@ -103,7 +103,7 @@ pub(crate) static UPSTREAM: Settings = section(
         SLOW_START.key,
         key("retries", Object(&RETRIES)).doc("Retry policy."),
         key("ejection", Object(&EJECTION)).doc("Outlier detection (passive health checks)."),
-        key("health", Object(&HEALTH))
+        key("health", Object(&HEALTH_CHECK_SECTION))
             .doc("Active health checks.")
             .default_doc("disabled"),
         key("tls", Object(&TLS)).doc("TLS and mTLS for `https` targets."),
@@ -114,7 +114,7 @@ pub(crate) static UPSTREAM: Settings = section(
 pub(crate) static WEIGHT: Setting<u32> = key("weight", Integer(1, 100))
     .doc("Relative weight.")
     .default("1")
-    .typed();
+    .into_typed_setting();
 
 static TARGET: Settings = section(
     "target",
@@ -128,25 +128,25 @@ pub(crate) static ATTEMPTS_MAX: Setting<u32> = key("tries", Integer(1, 10))
     .doc("Maximum attempts, including the first.")
     // Two retries can skip two failed servers. Further ones mostly add load.
     .default("3")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static RETRY_BODY_BYTES_MAX: Setting<usize> = key("body_bytes_max", Bytes(0, 16_777_216))
     .doc("Maximum body buffered for retries.")
     // Fits most API request bodies, and is small compared with the buffers of a connection.
     .default("65536")
-    .typed();
+    .into_typed_setting();
 
-pub(crate) static RETRY_BUDGET: Setting<u32> = key("budget", Fraction(0, 1000))
+pub(crate) static RETRY_BUDGET_PERMILLE: Setting<u32> = key("budget", Fraction(0, 1000))
     .doc("Retry budget, as a fraction of in-flight requests.")
     // The default of Envoy and Linkerd: if every request fails, retries add at most 20% load.
     .default("0.2")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static RETRY_BUDGET_MIN: Setting<u32> = key("budget_min", Integer(0, 10_000))
     .doc("Concurrent retries always allowed.")
     // Envoy's default. It allows retries at low concurrency.
     .default("3")
-    .typed();
+    .into_typed_setting();
 
 static RETRIES: Settings = section(
     "retries",
@@ -156,39 +156,39 @@ static RETRIES: Settings = section(
             .doc("Retry conditions for idempotent requests. `[]` retries only connect failures.")
             .default("[reset]"),
         RETRY_BODY_BYTES_MAX.key,
-        RETRY_BUDGET.key,
+        RETRY_BUDGET_PERMILLE.key,
         RETRY_BUDGET_MIN.key,
     ],
 );
 
-pub(crate) static EJECTION_FAILURES: Setting<u32> = key("failures", Integer(0, 10_000))
+pub(crate) static EJECTION_FAILURE_THRESHOLD: Setting<u32> = key("failures", Integer(0, 10_000))
     .doc("Consecutive failures before ejection; 0 disables.")
     // Envoy's default. A server with a 20% error rate fails five times in a row by chance once in 3,000.
     .default("5")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static EJECTION_TIME: Setting<Duration> = key("base_time", Between("1ms", "1day"))
     .doc("Ejection time, multiplied by consecutive ejections.")
     // About the time that a process takes to restart.
     .default("10s")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static EJECTION_TIME_MAX: Setting<Duration> = key("max_time", Between("1ms", "1day"))
     .doc("Maximum ejection time.")
     // Envoy's default. A server that keeps failing is retried every five minutes.
     .default("5m")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static EJECTED_FRACTION_MAX: Setting<u32> = key("share_max", Fraction(0, 1000))
     .doc("Maximum fraction of endpoints ejected, rounded down.")
     // The remaining endpoints carry the whole load, so ejecting more than half would overload them.
     .default("0.5")
-    .typed();
+    .into_typed_setting();
 
 static EJECTION: Settings = section(
     "ejection",
     &[
-        EJECTION_FAILURES.key,
+        EJECTION_FAILURE_THRESHOLD.key,
         key("statuses", List(&FAILURE_STATUS))
             .doc("Statuses counted as failures.")
             .default("[502, 503, 504]"),
@@ -202,27 +202,27 @@ pub(crate) static HEALTH_INTERVAL: Setting<Duration> = key("interval", Between("
     .doc("Check interval, with ±10% jitter.")
     // Detects a dead server within three intervals, at negligible load.
     .default("5s")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static HEALTH_TIMEOUT: Setting<Duration> = key("timeout", Between("1ms", "5m"))
     .doc("Check timeout.")
     // A server that takes longer to answer a health check is not healthy.
     .default("2s")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static HEALTHY_THRESHOLD: Setting<u32> = key("healthy_after", Integer(1, 100))
     .doc("Consecutive successes to become healthy.")
     // One success may be luck.
     .default("2")
-    .typed();
+    .into_typed_setting();
 
 pub(crate) static UNHEALTHY_THRESHOLD: Setting<u32> = key("unhealthy_after", Integer(1, 100))
     .doc("Consecutive failures to become unhealthy.")
     // One lost packet or garbage collection pause must not mark a server unhealthy.
     .default("3")
-    .typed();
+    .into_typed_setting();
 
-static HEALTH: Settings = section(
+static HEALTH_CHECK_SECTION: Settings = section(
     "health",
     &[
         key("path", Text(&PATH_AND_QUERY)).doc("Request path.").required(),
@@ -245,7 +245,7 @@ static HEALTH: Settings = section(
 pub(crate) static ACCEPT_ANY_CERTIFICATE: Setting<bool> = key("insecure_accept_any_certificate", Boolean)
     .doc("Disable certificate verification. For testing only.")
     .default("false")
-    .typed();
+    .into_typed_setting();
 
 static TLS: Settings = section(
     "upstream_tls",

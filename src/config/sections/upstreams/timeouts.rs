@@ -25,9 +25,9 @@ pub(crate) struct Timeout {
 
 impl UpstreamTimeouts {
     pub(crate) fn read(section: &mut Section<'_>) -> Self {
-        let total = section.optional(&keys::TOTAL_TIMEOUT);
+        let total = section.read_optional(&keys::TOTAL_TIMEOUT);
         let mut read = |setting: &Setting<Duration>| {
-            let configured = section.optional(setting);
+            let configured = section.read_optional(setting);
             Timeout {
                 value: configured.unwrap_or_else(|| setting.default().max(total.unwrap_or_default())),
                 is_default: configured.is_none(),
@@ -83,7 +83,7 @@ mod tests {
 
     use crate::Config;
 
-    const DEFAULT_SECONDS: u64 = 60;
+    const DEFAULT_TIMEOUT_SECONDS: u64 = 60;
     const NO_TIMEOUT: u64 = u64::MAX;
 
     /// Generates optional response, idle and total timeouts in seconds.
@@ -129,7 +129,7 @@ mod tests {
             let bound = |seconds| if seconds == 0 { NO_TIMEOUT } else { seconds };
             let [response, idle, total] = [0, 1, 2].map(|index| of_route[index].or(of_upstream[index]).map(bound));
             for (any_timeouts, actual) in [response, idle].into_iter().zip(actual) {
-                let expected = any_timeouts.into_iter().chain(total).min().unwrap_or(DEFAULT_SECONDS);
+                let expected = any_timeouts.into_iter().chain(total).min().unwrap_or(DEFAULT_TIMEOUT_SECONDS);
                 prop_assert_eq!(bound(actual.as_secs()).min(total.unwrap_or(NO_TIMEOUT)), expected, "{}", file);
             }
             prop_assert_eq!(Config::from_yaml("w.yaml", &config.to_json().to_string()).unwrap(), config);

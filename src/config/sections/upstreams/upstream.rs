@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::settings as keys;
 use super::timeouts::UpstreamTimeouts;
 use super::values::{
-    RetryCause, balance, failure_status, gateway_error_statuses, protocol, retry_cause, status_range,
+    RetryCause, gateway_error_statuses, parse_balancing_algorithm, parse_failure_status, parse_protocol,
+    parse_retry_cause, parse_status_range,
 };
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::surroundings::HostInfo;
@@ -15,11 +16,11 @@ use crate::model::upstreams::upstream::{
     UpstreamTls,
 };
 use crate::schema::section_reader::{ListItem, Section, Spanned};
-use crate::sections::syntax::{pem, request_path, server_name, target_or_service};
+use crate::sections::syntax::{parse_request_path, parse_server_name, pem, target_or_service_parser};
 use crate::text::scalars::BadValue;
 
 /// Reads an upstream section. The caller has already read its `name` and `timeouts`.
-pub(crate) fn upstream(
+pub(crate) fn read_upstream(
     mut section: Section<'_>,
     name: Option<String>,
     timeouts: UpstreamTimeouts,
@@ -28,11 +29,11 @@ pub(crate) fn upstream(
 ) -> Option<UpstreamConfig> {
     let remedy = "add at least one target, such as `http://127.0.0.1:9000`";
     section.require_elements("targets", remedy);
-    let target = target_or_service(surroundings.services);
+    let target = target_or_service_parser(surroundings.services);
     let targets = section.values_or_sections("targets", &target).unwrap_or_default();
     let targets = targets
         .into_iter()
-        .filter_map(|element| weighted_target(element, &target));
+        .filter_map(|element| read_weighted_target(element, &target));
     // A Service target has no URL scheme, so the `tls` section decides whether it uses TLS.
     let has_tls = section.has("tls");
     let targets: Vec<_> = targets
@@ -41,10 +42,10 @@ pub(crate) fn upstream(
             ..target
         })
         .collect();
-    let protocol = section.value("protocol", protocol);
-    let balance = section.value("balance", balance);
-    let slow_start = section.optional_spanned(&keys::SLOW_START);
-    let tls = tls(&mut section, &targets, report);
+    let protocol = section.value("protocol", parse_protocol);
+    let balance = section.value("balance", parse_balancing_algorithm);
+    let slow_start = section.read_optional_spanned(&keys::SLOW_START);
+    let tls = read_tls(&mut section, &targets, report);
     check_protocol(protocol.as_ref(), &targets, report);
     check_slow_start(slow_start.as_ref(), balance.as_ref(), report);
     let upstream = UpstreamConfig {
@@ -56,15 +57,15 @@ pub(crate) fn upstream(
         response_timeout: timeouts.response.value,
         idle_timeout: timeouts.idle.value,
         total_timeout: timeouts.total,
-        idle_connections: section.read(&keys::IDLE_CONNECTIONS),
-        idle_connection_timeout: section.optional(&keys::IDLE_CONNECTION_TIMEOUT),
+        idle_connections: section.read(&keys::IDLE_CONNECTIONS_MAX),
+        idle_connection_timeout: section.read_optional(&keys::IDLE_CONNECTION_TIMEOUT),
         connections_max: section.read(&keys::CONNECTIONS_MAX),
         pending_max: section.read(&keys::PENDING_REQUESTS_MAX),
         pending_timeout: section.read(&keys::PENDING_REQUEST_TIMEOUT),
         slow_start: slow_start.map_or(Duration::ZERO, |found| found.value),
-        retries: retries(&mut section),
-        ejection: ejection(&mut section),
-        health: health(&mut section),
+        retries: read_retries(&mut section),
+        ejection: read_ejection(&mut section),
+        health: read_health_check(&mut section),
         tls,
     };
     section.finish();
@@ -74,7 +75,7 @@ pub(crate) fn upstream(
     })
 }
 
-fn weighted_target(
+fn read_weighted_target(
     element: ListItem<'_, Target>,
     target: impl Fn(&str) -> Result<Target, BadValue>,
 ) -> Option<Target> {
@@ -89,9 +90,9 @@ fn weighted_target(
     Some(Target { weight, ..url?.value })
 }
 
-fn retries(section: &mut Section<'_>) -> RetryConfig {
+fn read_retries(section: &mut Section<'_>) -> RetryConfig {
     let mut section = section.section("retries");
-    let on = section.values("on", retry_cause);
+    let on = section.values("on", parse_retry_cause);
     let on: Vec<_> = on.map_or_else(|| vec![RetryCause::Reset], Spanned::into_values);
     let status = |cause: &RetryCause| match cause {
         RetryCause::Reset => None,
@@ -102,18 +103,18 @@ fn retries(section: &mut Section<'_>) -> RetryConfig {
         on_reset: on.contains(&RetryCause::Reset),
         on_statuses: on.iter().filter_map(status).collect(),
         body_bytes_max: section.read(&keys::RETRY_BODY_BYTES_MAX),
-        budget_permille: section.read(&keys::RETRY_BUDGET),
+        budget_permille: section.read(&keys::RETRY_BUDGET_PERMILLE),
         budget_min: section.read(&keys::RETRY_BUDGET_MIN),
     };
     section.finish();
     retries
 }
 
-fn ejection(section: &mut Section<'_>) -> EjectionConfig {
+fn read_ejection(section: &mut Section<'_>) -> EjectionConfig {
     let mut section = section.section("ejection");
-    let statuses = section.values("statuses", failure_status);
+    let statuses = section.values("statuses", parse_failure_status);
     let ejection = EjectionConfig {
-        failures: section.read(&keys::EJECTION_FAILURES),
+        failures: section.read(&keys::EJECTION_FAILURE_THRESHOLD),
         statuses: statuses.map_or_else(gateway_error_statuses, Spanned::into_values),
         base_time: section.read(&keys::EJECTION_TIME),
         max_time: section.read(&keys::EJECTION_TIME_MAX),
@@ -123,18 +124,18 @@ fn ejection(section: &mut Section<'_>) -> EjectionConfig {
     ejection
 }
 
-fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
+fn read_health_check(section: &mut Section<'_>) -> Option<HealthConfig> {
     if !section.has("health") {
         section.allow_key("health");
         return None;
     }
     let mut section = section.section("health");
     section.require("path", "set the health check path, such as `/healthz`");
-    let path = section.value("path", request_path);
-    let statuses = section.values("statuses", status_range);
+    let path = section.value("path", parse_request_path);
+    let statuses = section.values("statuses", parse_status_range);
     let health = HealthConfig {
         path: String::new(),
-        host: section.optional_value("host", server_name),
+        host: section.optional_value("host", parse_server_name),
         statuses: statuses.map_or_else(
             || {
                 vec![StatusRange {
@@ -156,7 +157,7 @@ fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
     })
 }
 
-fn tls(section: &mut Section<'_>, targets: &[Target], report: &ErrorCollector) -> UpstreamTls {
+fn read_tls(section: &mut Section<'_>, targets: &[Target], report: &ErrorCollector) -> UpstreamTls {
     let has_tls = section.has("tls");
     let mut section = section.section("tls");
     let certificate = section.value("certificate", pem);
@@ -172,7 +173,7 @@ fn tls(section: &mut Section<'_>, targets: &[Target], report: &ErrorCollector) -
     }
     let tls = UpstreamTls {
         ca_file: section.optional_value("ca_file", pem),
-        server_name: section.optional_value("server_name", server_name),
+        server_name: section.optional_value("server_name", parse_server_name),
         certificate: certificate.map(|found| found.value),
         key: key.map(|found| found.value),
         insecure_accept_any_certificate: section.read(&keys::ACCEPT_ANY_CERTIFICATE),

@@ -19,11 +19,11 @@ pub(crate) enum RetryCause {
     Status(StatusCode),
 }
 
-pub(crate) fn retry_cause(text: &str) -> Result<RetryCause, BadValue> {
+pub(crate) fn parse_retry_cause(text: &str) -> Result<RetryCause, BadValue> {
     if text == "reset" {
         return Ok(RetryCause::Reset);
     }
-    match failure_status(text) {
+    match parse_failure_status(text) {
         Ok(status) => Ok(RetryCause::Status(status)),
         Err(_) => invalid(
             "retry condition",
@@ -34,7 +34,7 @@ pub(crate) fn retry_cause(text: &str) -> Result<RetryCause, BadValue> {
 }
 
 /// Parses an HTTP status that can count as an upstream failure: 429 or 5xx.
-pub(crate) fn failure_status(text: &str) -> Result<StatusCode, BadValue> {
+pub(crate) fn parse_failure_status(text: &str) -> Result<StatusCode, BadValue> {
     let status = text.parse::<u16>().ok();
     let status = status.filter(|status| *status == 429 || (500..600).contains(status));
     let status = status.and_then(|status| StatusCode::from_u16(status).ok());
@@ -47,7 +47,7 @@ pub(crate) fn failure_status(text: &str) -> Result<StatusCode, BadValue> {
     )
 }
 
-pub(crate) fn status_range(text: &str) -> Result<StatusRange, BadValue> {
+pub(crate) fn parse_status_range(text: &str) -> Result<StatusRange, BadValue> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let status = |text: &str| text.trim().parse::<u16>().ok().filter(|s| (200..600).contains(s));
     match (status(first), status(last)) {
@@ -60,7 +60,7 @@ pub(crate) fn status_range(text: &str) -> Result<StatusRange, BadValue> {
     }
 }
 
-pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
+pub(crate) fn parse_protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
     let known = PROTOCOLS.iter().find(|(name, _)| *name == text);
     known.map_or_else(
         || {
@@ -73,7 +73,7 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
     )
 }
 
-pub(crate) fn balance(text: &str) -> Result<Balance, BadValue> {
+pub(crate) fn parse_balancing_algorithm(text: &str) -> Result<Balance, BadValue> {
     text.parse().or_else(|InvalidBalance| {
         let shown = sanitize_for_message(text);
         let problem = format!("invalid load balancing algorithm `{shown}`");

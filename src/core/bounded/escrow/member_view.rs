@@ -74,7 +74,7 @@ impl MemberTable {
     }
 
     /// Records the members' announced modes and addresses, and the addresses of dead members in their roster records.
-    pub(super) fn record_announcements(&mut self) {
+    pub(super) fn record_modes_and_addresses(&mut self) {
         let records = self.members.iter().filter_map(|info| info.roster.as_ref());
         for (replica, address) in records.flat_map(|record| &record.addresses) {
             self.addresses.entry(replica.clone()).or_insert(*address);
@@ -89,7 +89,7 @@ impl MemberTable {
     }
 
     /// Drops the modes and addresses of replicas that are no longer in `roster`.
-    pub(super) fn forget_unknown(&mut self, roster: &Roster) {
+    pub(super) fn retain_roster_members(&mut self, roster: &Roster) {
         let is_known = |replica: &ReplicaId| *replica == self.me || roster.is_known(replica);
         self.modes.retain(|replica, _| is_known(replica));
         self.addresses.retain(|replica, _| is_known(replica));
@@ -106,7 +106,7 @@ impl MemberTable {
     }
 
     /// Returns the replicas that the failure detector considers alive.
-    pub(super) fn live(&self) -> BTreeSet<&ReplicaId> {
+    pub(super) fn live_replicas(&self) -> BTreeSet<&ReplicaId> {
         let live = self.all().filter(|info| info.live);
         live.map(|info| &info.replica).collect()
     }

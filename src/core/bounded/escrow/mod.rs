@@ -33,7 +33,7 @@ pub use modes::AnnouncedMode;
 pub use status::{EscrowStats, EscrowStatus, HandoffStatus, PeriodStatus};
 
 /// The interval for retrying blocked shares or a departure when no new record has arrived.
-const BLOCKED_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const BLOCKED_SHARE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for retrying a handoff while the departing node's rows are still being replicated.
 const HANDOFF_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// The time that rows outlive their windows in addition to the maximum clock skew, for late messages.
@@ -85,7 +85,7 @@ pub enum ForgetError {
 
 /// The progress of this node's departure: announcing it, publishing a handoff, and receiving the acknowledgement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Departure {
+enum DeparturePhase {
     Staying,
     /// The departure is announced, but some counts are not in the log yet.
     Announced,
@@ -108,35 +108,35 @@ pub struct Escrow {
     /// cluster without bounded rules does not accumulate dead ones.
     has_used_bounded_mode: bool,
     /// The monotonic time at which the rules are next read.
-    next_rules_poll: Duration,
-    periods: Vec<Period>,
+    next_rules_poll_at: Duration,
+    rule_periods: Vec<Period>,
     members: MemberTable,
     /// The sync mode that this node applies. Its `from` may be earlier than the announced one.
     applied_mode: AnnouncedMode,
     /// The start of each current window that has no share, with the reason.
     blocked_windows: BTreeMap<UnixMillis, NoShareReason>,
-    departure: Departure,
-    shares_decided: u64,
+    departure: DeparturePhase,
+    decided_share_count: u64,
     /// The latest wall-clock time seen.
     latest_time: UnixMillis,
     /// When the next window starts.
     next_window_start: UnixMillis,
     advanced_at: UnixMillis,
     /// Whether any input has changed since the last [`Escrow::advance`].
-    is_dirty: bool,
-    handoff_pending: bool,
+    has_changed_inputs: bool,
+    is_handoff_pending: bool,
 }
 
 /// Returns how long rows must outlive their windows if clocks differ by up to `skew`; at least `grace`. A departing node must
 /// be able to report its consumption for as long as a successor can spend in the window by its own clock.
 #[must_use]
-pub fn grace(grace: Duration, skew: Duration) -> Duration {
+pub fn row_retention(grace: Duration, skew: Duration) -> Duration {
     grace.max(skew.saturating_add(ROW_RETENTION_MARGIN))
 }
 
 impl Escrow {
     /// Creates the escrow of the replica `me`, which initially announces `mode` and publishes its shares in `shares`. Rows
-    /// outlive their windows by `grace`, as computed by [`grace`].
+    /// outlive their windows by `grace`, as computed by [`row_retention`].
     #[must_use]
     pub fn new(
         me: ReplicaId,
@@ -151,18 +151,18 @@ impl Escrow {
             handoff: HandoffState::new(me.clone()),
             shares,
             has_used_bounded_mode: false,
-            next_rules_poll: Duration::ZERO,
-            periods: Vec::new(),
+            next_rules_poll_at: Duration::ZERO,
+            rule_periods: Vec::new(),
             members: MemberTable::new(me.clone(), mode),
             applied_mode: mode,
             blocked_windows: BTreeMap::new(),
-            departure: Departure::Staying,
-            shares_decided: 0,
+            departure: DeparturePhase::Staying,
+            decided_share_count: 0,
             latest_time: UnixMillis(0),
             next_window_start: UnixMillis(0),
             advanced_at: UnixMillis(0),
-            is_dirty: false,
-            handoff_pending: false,
+            has_changed_inputs: false,
+            is_handoff_pending: false,
             me,
         }
     }
@@ -179,15 +179,15 @@ impl Escrow {
     /// Updates the periods of the rules that are or will be bounded, and the cluster-wide sync mode that this node applies.
     pub fn handle_rules(&mut self, periods: Vec<Period>, applied_mode: AnnouncedMode, now: UnixMillis) {
         self.latest_time = now.max(self.latest_time);
-        if periods == self.periods && applied_mode == self.applied_mode {
+        if periods == self.rule_periods && applied_mode == self.applied_mode {
             return;
         }
-        self.periods = periods;
+        self.rule_periods = periods;
         self.applied_mode = applied_mode;
-        self.is_dirty = true;
+        self.has_changed_inputs = true;
         // New periods change when the next window starts.
         self.next_window_start = UnixMillis(0);
-        if !self.has_used_bounded_mode && !self.periods.is_empty() {
+        if !self.has_used_bounded_mode && !self.rule_periods.is_empty() {
             self.has_used_bounded_mode = true;
             self.update_roster();
         }
@@ -196,9 +196,9 @@ impl Escrow {
     /// Reads the bounded periods from `limiter` and applies `applied_mode`, if the polling interval has elapsed. Returns
     /// whether it has.
     pub fn look_at_rules(&mut self, limiter: &Limiter, applied_mode: AnnouncedMode, now: Now) -> bool {
-        let is_due = now.monotonic >= self.next_rules_poll;
+        let is_due = now.monotonic >= self.next_rules_poll_at;
         if is_due {
-            self.next_rules_poll = now.monotonic + RULES_POLL_INTERVAL;
+            self.next_rules_poll_at = now.monotonic + RULES_POLL_INTERVAL;
             self.handle_rules(limiter.bounded_periods(now.wall), applied_mode, now.wall);
         }
         is_due
@@ -215,12 +215,12 @@ impl Escrow {
     #[must_use]
     pub fn poll_timeout(&self) -> Option<UnixMillis> {
         let is_idle = self.blocked_windows.is_empty() && !self.is_leaving();
-        let interval = match (self.handoff_pending, is_idle) {
+        let interval = match (self.is_handoff_pending, is_idle) {
             (true, _) => HANDOFF_RETRY_INTERVAL,
-            (false, false) => BLOCKED_RETRY_INTERVAL,
+            (false, false) => BLOCKED_SHARE_RETRY_INTERVAL,
             (false, true) => MAINTENANCE_INTERVAL,
         };
-        let next_check = if self.is_dirty {
+        let next_check = if self.has_changed_inputs {
             self.latest_time
         } else {
             self.advanced_at.plus(interval)
@@ -241,7 +241,7 @@ impl Escrow {
             return outcome;
         }
         self.advanced_at = self.latest_time;
-        self.is_dirty = false;
+        self.has_changed_inputs = false;
         self.roster.handle_tick(self.latest_time);
         let is_new_window = self.latest_time >= self.next_window_start;
         if is_new_window {
@@ -295,7 +295,7 @@ impl Escrow {
             [] => Err(ForgetError::Unknown),
             [only] if only.dead_since.is_none() => Err(ForgetError::Alive),
             _ => {
-                self.is_dirty = true;
+                self.has_changed_inputs = true;
                 let gone = self.roster.forget(node, self.latest_time);
                 (!gone.is_empty()).then_some(gone).ok_or(ForgetError::Full)
             }
@@ -305,62 +305,62 @@ impl Escrow {
     /// Starts this node's departure: it takes no more shares, and announces that in its roster record.
     pub fn leave(&mut self, now: UnixMillis) {
         self.latest_time = now.max(self.latest_time);
-        if self.departure != Departure::Staying {
+        if self.departure != DeparturePhase::Staying {
             return;
         }
-        self.is_dirty = true;
-        self.departure = Departure::Done;
+        self.has_changed_inputs = true;
+        self.departure = DeparturePhase::Done;
         if self.has_used_bounded_mode {
             self.roster.leave(self.latest_time);
-            self.departure = Departure::Announced;
+            self.departure = DeparturePhase::Announced;
         }
     }
 
     /// Publishes the handoff. The caller guarantees that this node's log up to `version` has all its consumption in bounded
     /// rows, and that it grants no more tokens. Call it again while [`Escrow::awaits_release`] is true.
     pub fn handle_released(&mut self, version: u64, logs: &impl LogProgress) {
-        if self.departure != Departure::Announced {
+        if self.departure != DeparturePhase::Announced {
             return;
         }
-        self.is_dirty = true;
+        self.has_changed_inputs = true;
         let Some(successor) = self.members.choose_successor(None) else {
             if !self.members.expects_successor(&self.roster, self.latest_time) {
-                self.departure = Departure::Done;
+                self.departure = DeparturePhase::Done;
             }
             return;
         };
         let taken: Vec<_> = self.roster.decided().cloned().collect();
         // Shares of windows whose rows have expired must not be handed off, because they would appear unspent.
         let open = |start: UnixMillis| {
-            let windows = self.periods.iter().map(|period| period.window_at(start));
+            let windows = self.rule_periods.iter().map(|period| period.window_at(start));
             let mut of_start = windows.filter(|window| window.start == start);
             of_start.any(|window| window.end.plus(self.share_retention) > self.latest_time)
         };
         let has_rows = |replica: &ReplicaId| logs.has_rows(replica);
         self.departure = match self.handoff.bequeath(&successor, version, &taken, open, has_rows) {
-            Ok(()) => Departure::HandingOff(successor),
+            Ok(()) => DeparturePhase::HandingOff(successor),
             // The handoff is too large to publish, so its tokens are lost.
-            Err(_) => Departure::Done,
+            Err(_) => DeparturePhase::Done,
         };
     }
 
     /// Returns whether this node is waiting for [`Escrow::handle_released`].
     #[must_use]
     pub fn awaits_release(&self) -> bool {
-        self.departure == Departure::Announced
+        self.departure == DeparturePhase::Announced
     }
 
     /// Returns whether this node may stop: its successor owns its tokens, or no handoff is possible.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        self.departure == Departure::Done
+        self.departure == DeparturePhase::Done
     }
 
     /// Applies the current members, their records and their liveness to the roster.
     fn update_roster(&mut self) {
-        self.is_dirty = true;
+        self.has_changed_inputs = true;
         let now = self.latest_time;
-        self.members.record_announcements();
+        self.members.record_modes_and_addresses();
         for info in self.members.others() {
             if info.has_left && !info.is_leaving() {
                 self.roster.handle_goodbye(&info.replica, now);
@@ -374,12 +374,12 @@ impl Escrow {
         for replica in self.members.superseded_replicas() {
             self.roster.handle_goodbye(replica, now);
         }
-        let live = self.members.live();
+        let live = self.members.live_replicas();
         let ids: Vec<ReplicaId> = self.roster.record().members.keys().cloned().collect();
         for member in ids.iter().filter(|member| **member != self.me) {
             self.roster.handle_liveness(member, live.contains(member), now);
         }
-        self.members.forget_unknown(&self.roster);
+        self.members.retain_roster_members(&self.roster);
         let dead = self.roster.dead().take(RosterRecord::ENTRIES_MAX);
         let found = dead.filter_map(|member| Some((member.clone(), self.members.address_of(member)?)));
         self.roster.handle_addresses(found.collect(), now);
@@ -389,7 +389,7 @@ impl Escrow {
     fn rotate_windows(&mut self, logs: &impl LogProgress) {
         let mut open = Vec::new();
         let mut next = UnixMillis(u64::MAX);
-        for period in &self.periods {
+        for period in &self.rule_periods {
             let window = period.window_at(self.latest_time);
             next = next.min(window.end);
             open.push(window.start);
@@ -407,14 +407,14 @@ impl Escrow {
     }
 
     fn acquire_window_shares(&mut self, outcome: &mut EscrowChanges) {
-        let periods = self.periods.iter();
+        let periods = self.rule_periods.iter();
         let starts = BTreeSet::from_iter(periods.map(|period| period.window_at(self.latest_time).start));
         let decided = BTreeSet::from_iter(self.roster.decided().map(|membership| membership.start()));
         self.blocked_windows.clear();
         for start in starts.difference(&decided) {
             match self.acquire_window_share(*start) {
                 Ok(()) => {
-                    self.shares_decided += 1;
+                    self.decided_share_count += 1;
                     outcome.decided.push(*start);
                 }
                 Err(blocked) => {
@@ -425,14 +425,14 @@ impl Escrow {
     }
 
     fn acquire_window_share(&mut self, start: UnixMillis) -> Result<(), NoShareReason> {
-        self.check_modes(start)?;
+        self.check_members_use_bounded(start)?;
         self.roster.take(start, self.latest_time).map(|_| ())
     }
 
     /// Checks that all members use bounded mode for windows that start at `start`, because a member in another mode admits
     /// without tokens. The check is skipped if this node uses another mode: then only rules with an explicit `bounded` mode use
     /// shares, and those are bounded on every node.
-    fn check_modes(&self, start: UnixMillis) -> Result<(), NoShareReason> {
+    fn check_members_use_bounded(&self, start: UnixMillis) -> Result<(), NoShareReason> {
         let announced = |member: &ReplicaId| self.members.mode_of(member, start);
         let local = if start > self.applied_mode.from {
             Some(self.applied_mode.mode)
@@ -455,7 +455,7 @@ impl Escrow {
     }
 
     fn accept_handoffs(&mut self, logs: &impl LogProgress, outcome: &mut EscrowChanges) {
-        self.handoff_pending = false;
+        self.is_handoff_pending = false;
         for info in self.members.all() {
             let Some(record) = info.estate.as_deref() else {
                 continue;
@@ -467,7 +467,7 @@ impl Escrow {
                         .inherited
                         .extend(entries.map(|entry| entry.replica.clone()));
                 }
-                Err(HandoffError::Incomplete { .. }) => self.handoff_pending = true,
+                Err(HandoffError::Incomplete { .. }) => self.is_handoff_pending = true,
                 // No other error is transient.
                 Ok(false) | Err(_) => {}
             }
@@ -475,12 +475,12 @@ impl Escrow {
     }
 
     fn is_leaving(&self) -> bool {
-        self.departure != Departure::Staying
+        self.departure != DeparturePhase::Staying
     }
 
     /// Checks whether the successor has accepted the handoff, and chooses another one if it never can.
     fn advance_departure(&mut self, logs: &impl LogProgress) {
-        let Departure::HandingOff(successor) = &self.departure else {
+        let DeparturePhase::HandingOff(successor) = &self.departure else {
             return;
         };
         let successor = successor.clone();
@@ -490,7 +490,7 @@ impl Escrow {
             return;
         };
         if self.handoff.is_executed(&record) {
-            self.departure = Departure::Done;
+            self.departure = DeparturePhase::Done;
             return;
         }
         let other = self.members.choose_successor(Some(&successor));
@@ -500,7 +500,7 @@ impl Escrow {
             None => Err(HandoffError::Pending),
         };
         if revised.is_ok() {
-            self.departure = other.map_or(Departure::Done, Departure::HandingOff);
+            self.departure = other.map_or(DeparturePhase::Done, DeparturePhase::HandingOff);
         }
     }
 }

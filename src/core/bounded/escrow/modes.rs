@@ -52,7 +52,7 @@ impl ModeHistory {
 mod tests {
     use super::*;
 
-    fn announced(version: u64, mode: SyncMode, from: u64) -> AnnouncedMode {
+    fn announced_mode(version: u64, mode: SyncMode, from: u64) -> AnnouncedMode {
         AnnouncedMode {
             version,
             mode,
@@ -62,17 +62,17 @@ mod tests {
 
     #[test]
     fn what_a_node_vouched_for_stays_when_it_says_the_same_mode_again() {
-        let mut modes = ModeHistory::new(announced(0, SyncMode::Gossip, 0));
+        let mut modes = ModeHistory::new(announced_mode(0, SyncMode::Gossip, 0));
         let at = |modes: &ModeHistory| [5, 15, 25, 45].map(|start| modes.mode_at(UnixMillis(start)));
         let (gossip, bounded) = (Some(SyncMode::Gossip), Some(SyncMode::Bounded));
         for from in [20, 30, 10, 40] {
-            modes.record(announced(1, SyncMode::Bounded, from));
+            modes.record(announced_mode(1, SyncMode::Bounded, from));
         }
         assert_eq!(at(&modes), [gossip, bounded, bounded, bounded]);
-        modes.record(announced(2, SyncMode::Gossip, 30));
+        modes.record(announced_mode(2, SyncMode::Gossip, 30));
         assert_eq!(at(&modes), [None, bounded, bounded, gossip]);
         // What was said in between is not known.
-        modes.record(announced(4, SyncMode::Bounded, 40));
+        modes.record(announced_mode(4, SyncMode::Bounded, 40));
         assert_eq!(at(&modes), [None, None, None, bounded]);
     }
 }

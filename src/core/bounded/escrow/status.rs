@@ -3,7 +3,7 @@
 use weir_rules::{Period, Window};
 
 use super::super::roster::MemberStatus;
-use super::{Departure, Escrow};
+use super::{DeparturePhase, Escrow};
 use crate::bounded::ineligibility::NoShareReason;
 use crate::replica::ReplicaId;
 
@@ -74,7 +74,7 @@ impl Escrow {
                 wills: Vec::new(),
             };
         }
-        let periods = self.periods.iter().map(|period| self.period_status(*period));
+        let periods = self.rule_periods.iter().map(|period| self.period_status(*period));
         EscrowStatus {
             involved: true,
             members: self.roster.members().collect(),
@@ -91,7 +91,7 @@ impl Escrow {
             return EscrowStats::default();
         }
         let mut stats = EscrowStats {
-            shares_decided: self.shares_decided,
+            shares_decided: self.decided_share_count,
             shares_blocked: self.blocked_windows.len() as u64,
             inherited: self.handoff.inherited().count() as u64,
             ..EscrowStats::default()
@@ -120,7 +120,7 @@ impl Escrow {
         let local = self.handoff.record().will.as_ref().map(|handoff| HandoffStatus {
             leaver: self.me.clone(),
             heir: handoff.heir.clone(),
-            executed: self.departure == Departure::Done,
+            executed: self.departure == DeparturePhase::Done,
         });
         let others = self.members.others().filter_map(|info| {
             let handoff = info.estate.as_ref()?.will.as_ref()?;

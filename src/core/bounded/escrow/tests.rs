@@ -13,11 +13,11 @@ const CLOCK_SKEW_MS: u64 = 500;
 const PERIOD_MS: u64 = 10_000;
 const LIMIT: u64 = 120;
 const KEY: KeyHash = KeyHash(7);
-const GRACE: Duration = Duration::from_millis(2_000);
-const BOUNDED: AnnouncedMode = announced(0, SyncMode::Bounded, 0);
-const GOSSIP: AnnouncedMode = announced(0, SyncMode::Gossip, 0);
+const ROW_GRACE_PERIOD: Duration = Duration::from_millis(2_000);
+const BOUNDED_MODE: AnnouncedMode = announced_mode(0, SyncMode::Bounded, 0);
+const GOSSIP_MODE: AnnouncedMode = announced_mode(0, SyncMode::Gossip, 0);
 
-const fn announced(version: u64, mode: SyncMode, from: u64) -> AnnouncedMode {
+const fn announced_mode(version: u64, mode: SyncMode, from: u64) -> AnnouncedMode {
     AnnouncedMode {
         version,
         mode,
@@ -25,15 +25,15 @@ const fn announced(version: u64, mode: SyncMode, from: u64) -> AnnouncedMode {
     }
 }
 
-fn period() -> Period {
+fn test_period() -> Period {
     "10s".parse().unwrap()
 }
 
-fn window(start: u64) -> Window {
-    period().window_at(UnixMillis(start))
+fn window_starting_at(start: u64) -> Window {
+    test_period().window_at(UnixMillis(start))
 }
 
-fn config(min_roster: usize, skew: u64) -> RosterConfig {
+fn roster_config(min_roster: usize, skew: u64) -> RosterConfig {
     RosterConfig {
         skew: Duration::from_millis(skew),
         min_roster,
@@ -69,18 +69,18 @@ const ALL_LOGS_RECEIVED: FixedLogProgress = FixedLogProgress {
 #[derive(Default)]
 struct NodeLogs {
     /// The consumed tokens, by replica and window start.
-    rows: BTreeMap<(ReplicaId, u64), u64>,
+    consumed_tokens: BTreeMap<(ReplicaId, u64), u64>,
     /// The received log version of each replica.
-    logs: BTreeMap<ReplicaId, u64>,
+    received_versions: BTreeMap<ReplicaId, u64>,
 }
 
 impl LogProgress for NodeLogs {
     fn held(&self, log: &ReplicaId) -> u64 {
-        self.logs.get(log).copied().unwrap_or(0)
+        self.received_versions.get(log).copied().unwrap_or(0)
     }
 
     fn has_rows(&self, replica: &ReplicaId) -> bool {
-        self.rows.keys().any(|(of, _)| of == replica)
+        self.consumed_tokens.keys().any(|(of, _)| of == replica)
     }
 }
 
@@ -88,7 +88,7 @@ struct Node {
     escrow: Escrow,
     share_table: Arc<ShareTable>,
     mode: AnnouncedMode,
-    live: bool,
+    is_live: bool,
     has_left: bool,
     /// The port of its gossip address.
     port: u16,
@@ -110,13 +110,19 @@ impl Node {
             generation: Generation(boot * 1_000),
         };
         let table = Arc::new(ShareTable::new(me.clone()));
-        let grace = grace(GRACE, Duration::from_millis(skew));
-        let escrow = Escrow::new(me, config(min_roster, skew), grace, mode, Arc::clone(&table));
+        let grace = row_retention(ROW_GRACE_PERIOD, Duration::from_millis(skew));
+        let escrow = Escrow::new(
+            me,
+            roster_config(min_roster, skew),
+            grace,
+            mode,
+            Arc::clone(&table),
+        );
         Self {
             escrow,
             share_table: table,
             mode,
-            live: true,
+            is_live: true,
             has_left: false,
             port: u16::try_from(boot).unwrap_or(0),
             clock_offset_ms: 0,
@@ -132,15 +138,18 @@ impl Node {
     }
 
     fn set_rules(&mut self, now: u64, applied: AnnouncedMode) {
-        self.escrow
-            .handle_rules(vec![period()], applied, UnixMillis(now + self.clock_offset_ms));
+        self.escrow.handle_rules(
+            vec![test_period()],
+            applied,
+            UnixMillis(now + self.clock_offset_ms),
+        );
     }
 
-    fn info(&self) -> MemberInfo {
+    fn member_info(&self) -> MemberInfo {
         MemberInfo {
             replica: self.escrow.me.clone(),
             address: SocketAddr::from(([127, 0, 0, 1], self.port)),
-            live: self.live,
+            live: self.is_live,
             has_left: self.has_left,
             mode: Some(self.mode),
             roster: self.escrow.roster_record().cloned().map(Arc::new),
@@ -158,42 +167,43 @@ impl Node {
 
     /// Returns the node's own and inherited share of the window that starts at `start`.
     fn share(&self, start: u64) -> u64 {
-        self.share_table.share_of(|_| true, LIMIT, KEY, window(start))
+        self.share_table
+            .share_of(|_| true, LIMIT, KEY, window_starting_at(start))
     }
 }
 
 /// Runs three rounds in which every live node receives all states and advances.
-fn gossip(nodes: &mut [Node], now: u64) {
+fn gossip_among(nodes: &mut [Node], now: u64) {
     for _ in 0..3 {
-        let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
-        for node in nodes.iter_mut().filter(|node| node.live) {
+        let members: Vec<MemberInfo> = nodes.iter().map(Node::member_info).collect();
+        for node in nodes.iter_mut().filter(|node| node.is_live) {
             node.escrow.handle_members(members.clone(), UnixMillis(now));
             node.advance(now, &ALL_LOGS_RECEIVED);
         }
     }
 }
 
-fn three_nodes(boot: u64) -> Vec<Node> {
-    let node = |name: &str| Node::new(name, boot, 2, BOUNDED).with_bounded_rule(boot);
+fn start_three_nodes(boot: u64) -> Vec<Node> {
+    let node = |name: &str| Node::new(name, boot, 2, BOUNDED_MODE).with_bounded_rule(boot);
     ["a", "b", "c"].map(node).into_iter().collect()
 }
 
 /// Returns three nodes that share the window that starts at 20 s.
 fn nodes_with_shares() -> Vec<Node> {
-    let mut nodes = three_nodes(12_000);
-    gossip(&mut nodes, 13_000);
-    gossip(&mut nodes, 20_000);
+    let mut nodes = start_three_nodes(12_000);
+    gossip_among(&mut nodes, 13_000);
+    gossip_among(&mut nodes, 20_000);
     nodes
 }
 
-fn total(nodes: &[Node], start: u64) -> u64 {
+fn total_shares(nodes: &[Node], start: u64) -> u64 {
     nodes.iter().map(|node| node.share(start)).sum()
 }
 
 #[test]
 fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot_and_s() {
-    let mut nodes = three_nodes(12_000);
-    gossip(&mut nodes, 13_000);
+    let mut nodes = start_three_nodes(12_000);
+    gossip_among(&mut nodes, 13_000);
     let after = UnixMillis(12_500);
     assert_eq!(
         nodes[0].no_share_reason(10_000),
@@ -209,14 +219,17 @@ fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot
     );
     let decided = nodes[0].advance(20_000, &ALL_LOGS_RECEIVED).decided;
     assert_eq!(decided, [UnixMillis(20_000)]);
-    assert_eq!((nodes[0].share(20_000), total(&nodes, 20_000)), (40, 40));
-    gossip(&mut nodes, 20_001);
-    assert_eq!(total(&nodes, 20_000), LIMIT);
+    assert_eq!((nodes[0].share(20_000), total_shares(&nodes, 20_000)), (40, 40));
+    gossip_among(&mut nodes, 20_001);
+    assert_eq!(total_shares(&nodes, 20_000), LIMIT);
     // A window that ended keeps its share for a grace, and then no longer.
-    gossip(&mut nodes, 31_000);
-    assert_eq!((total(&nodes, 20_000), total(&nodes, 30_000)), (LIMIT, LIMIT));
-    gossip(&mut nodes, 42_000);
-    assert_eq!(total(&nodes, 20_000), 0);
+    gossip_among(&mut nodes, 31_000);
+    assert_eq!(
+        (total_shares(&nodes, 20_000), total_shares(&nodes, 30_000)),
+        (LIMIT, LIMIT)
+    );
+    gossip_among(&mut nodes, 42_000);
+    assert_eq!(total_shares(&nodes, 20_000), 0);
     let reading = nodes[1].escrow.reading();
     assert_eq!(
         (reading.members, reading.members_missing, reading.shares_blocked),
@@ -226,15 +239,17 @@ fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot
 
 #[test]
 fn a_lone_founder_has_a_share_at_once_and_without_bounded_rules_nobody_is_counted() {
-    let mut alone = Node::new("a", 12_000, 1, BOUNDED).with_bounded_rule(12_000);
+    let mut alone = Node::new("a", 12_000, 1, BOUNDED_MODE).with_bounded_rule(12_000);
     assert_eq!(
         alone.advance(12_001, &ALL_LOGS_RECEIVED).decided,
         [UnixMillis(10_000)]
     );
     assert_eq!(alone.share(10_000), LIMIT);
     assert_eq!(alone.escrow.poll_timeout(), Some(UnixMillis(13_001)));
-    let periods = vec!["200ms".parse().unwrap(), period()];
-    alone.escrow.handle_rules(periods, BOUNDED, UnixMillis(12_900));
+    let periods = vec!["200ms".parse().unwrap(), test_period()];
+    alone
+        .escrow
+        .handle_rules(periods, BOUNDED_MODE, UnixMillis(12_900));
     assert_eq!(
         alone.advance(12_900, &ALL_LOGS_RECEIVED).decided,
         [UnixMillis(12_800)]
@@ -242,17 +257,17 @@ fn a_lone_founder_has_a_share_at_once_and_without_bounded_rules_nobody_is_counte
     assert_eq!(alone.escrow.poll_timeout(), Some(UnixMillis(13_000)));
 
     let mut nodes = vec![
-        Node::new("a", 12_000, 1, GOSSIP),
-        Node::new("b", 12_000, 1, GOSSIP),
-        Node::new("c", 12_000, 1, GOSSIP),
+        Node::new("a", 12_000, 1, GOSSIP_MODE),
+        Node::new("b", 12_000, 1, GOSSIP_MODE),
+        Node::new("c", 12_000, 1, GOSSIP_MODE),
     ];
-    gossip(&mut nodes, 13_000);
-    assert!(nodes[0].info().roster.is_none() && nodes[0].escrow.poll_timeout().is_none());
+    gossip_among(&mut nodes, 13_000);
+    assert!(nodes[0].member_info().roster.is_none() && nodes[0].escrow.poll_timeout().is_none());
     assert_eq!(nodes[0].escrow.status().members, []);
     // Of those in sight once a rule becomes bounded, who has left is not counted.
-    (nodes[1].live, nodes[1].has_left, nodes[2].live) = (false, true, false);
-    gossip(&mut nodes, 14_000);
-    nodes[0].set_rules(14_001, announced(1, SyncMode::Bounded, 19_000));
+    (nodes[1].is_live, nodes[1].has_left, nodes[2].is_live) = (false, true, false);
+    gossip_among(&mut nodes, 14_000);
+    nodes[0].set_rules(14_001, announced_mode(1, SyncMode::Bounded, 19_000));
     let counted: Vec<MemberStatus> = nodes[0].escrow.status().members;
     let names: Vec<_> = counted
         .iter()
@@ -263,22 +278,22 @@ fn a_lone_founder_has_a_share_at_once_and_without_bounded_rules_nobody_is_counte
 
 #[test]
 fn a_window_has_no_shares_until_every_member_says_that_it_decides_it_as_bounded() {
-    let mut nodes = three_nodes(2_000);
+    let mut nodes = start_three_nodes(2_000);
     for node in &mut nodes {
-        node.mode = GOSSIP;
-        node.escrow.applied_mode = GOSSIP;
+        node.mode = GOSSIP_MODE;
+        node.escrow.applied_mode = GOSSIP_MODE;
     }
-    gossip(&mut nodes, 3_000);
+    gossip_among(&mut nodes, 3_000);
     // Rules that are bounded by themselves are, while the cluster is not.
-    gossip(&mut nodes, 10_000);
-    assert_eq!(total(&nodes, 10_000), LIMIT);
+    gossip_among(&mut nodes, 10_000);
+    assert_eq!(total_shares(&nodes, 10_000), LIMIT);
     // Two hear of the switch in time, one late: it decided the window from 20 s as gossip.
-    let switch = announced(1, SyncMode::Bounded, 15_000);
+    let switch = announced_mode(1, SyncMode::Bounded, 15_000);
     for node in &mut nodes[..2] {
         node.mode = switch;
         node.set_rules(11_000, switch);
     }
-    gossip(&mut nodes, 20_000);
+    gossip_among(&mut nodes, 20_000);
     assert_eq!((nodes[0].share(20_000), nodes[1].share(20_000)), (0, 0));
     let c = nodes[2].escrow.me.clone();
     let gossips = NoShareReason::OtherMode {
@@ -290,49 +305,49 @@ fn a_window_has_no_shares_until_every_member_says_that_it_decides_it_as_bounded(
         gossips.to_string(),
         format!("member {c} uses gossip mode for this window")
     );
-    nodes[2].mode = announced(1, SyncMode::Bounded, 22_000);
+    nodes[2].mode = announced_mode(1, SyncMode::Bounded, 22_000);
     let late = nodes[2].mode;
     nodes[2].set_rules(22_000, late);
-    gossip(&mut nodes, 22_001);
+    gossip_among(&mut nodes, 22_001);
     assert_eq!(nodes[0].no_share_reason(20_000), Some(&gossips));
-    gossip(&mut nodes, 30_000);
-    assert_eq!(total(&nodes, 30_000), LIMIT);
+    gossip_among(&mut nodes, 30_000);
+    assert_eq!(total_shares(&nodes, 30_000), LIMIT);
     // The way back: the windows before the switch stay bounded, and have shares.
-    let back = announced(2, SyncMode::Local, 45_000);
+    let back = announced_mode(2, SyncMode::Local, 45_000);
     for node in &mut nodes {
         node.mode = back;
         node.set_rules(39_000, back);
     }
-    gossip(&mut nodes, 40_000);
-    assert_eq!(total(&nodes, 40_000), LIMIT);
+    gossip_among(&mut nodes, 40_000);
+    assert_eq!(total_shares(&nodes, 40_000), LIMIT);
 }
 
 #[test]
 fn a_node_that_joins_after_a_switch_takes_no_share_of_windows_it_cannot_vouch_for() {
-    let mut alone = Node::new("a", 12_000, 1, GOSSIP);
-    alone.mode = announced(1, SyncMode::Bounded, 22_000);
-    alone.set_rules(22_000, announced(1, SyncMode::Bounded, 15_000));
-    gossip(std::slice::from_mut(&mut alone), 22_000);
+    let mut alone = Node::new("a", 12_000, 1, GOSSIP_MODE);
+    alone.mode = announced_mode(1, SyncMode::Bounded, 22_000);
+    alone.set_rules(22_000, announced_mode(1, SyncMode::Bounded, 15_000));
+    gossip_among(std::slice::from_mut(&mut alone), 22_000);
     let switched = NoShareReason::Switched {
         former: Some(SyncMode::Gossip),
     };
     assert_eq!(alone.no_share_reason(20_000), Some(&switched));
-    gossip(std::slice::from_mut(&mut alone), 30_000);
+    gossip_among(std::slice::from_mut(&mut alone), 30_000);
     assert_eq!(alone.share(30_000), LIMIT);
 }
 
 #[test]
 fn what_a_node_decided_by_between_two_announcements_that_were_not_heard_is_unknown() {
-    let mut modes = ModeHistory::new(announced(1, SyncMode::Bounded, 10));
+    let mut modes = ModeHistory::new(announced_mode(1, SyncMode::Bounded, 10));
     assert_eq!(
         [10, 11].map(|start| modes.mode_at(UnixMillis(start))),
         [None, Some(SyncMode::Bounded)]
     );
-    modes.record(announced(2, SyncMode::Gossip, 20));
+    modes.record(announced_mode(2, SyncMode::Gossip, 20));
     let seen = [10, 11, 20, 21].map(|start| modes.mode_at(UnixMillis(start)));
     let (bounded, gossip) = (Some(SyncMode::Bounded), Some(SyncMode::Gossip));
     assert_eq!(seen, [None, bounded, bounded, gossip]);
-    modes.record(announced(4, SyncMode::Bounded, 40));
+    modes.record(announced_mode(4, SyncMode::Bounded, 40));
     let seen = [21, 40, 41].map(|start| modes.mode_at(UnixMillis(start)));
     assert_eq!(seen, [None, None, bounded]);
 }
@@ -344,7 +359,7 @@ fn a_leaver_waits_until_its_heir_holds_its_rows_and_owns_its_share() {
     nodes[2].escrow.leave(UnixMillis(21_000));
     assert!(nodes[2].escrow.awaits_release() && !nodes[2].escrow.is_settled());
     nodes[2].escrow.handle_released(9, &ALL_LOGS_RECEIVED);
-    let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
+    let members: Vec<MemberInfo> = nodes.iter().map(Node::member_info).collect();
     let will = members[2].estate.as_ref().unwrap().will.as_ref().unwrap();
     let heir = nodes.iter().position(|node| node.escrow.me == will.heir).unwrap();
     let mut logs = FixedLogProgress {
@@ -361,7 +376,7 @@ fn a_leaver_waits_until_its_heir_holds_its_rows_and_owns_its_share() {
     let outcome = nodes[heir].advance(21_015, &logs);
     assert_eq!(outcome.inherited, std::slice::from_ref(&leaver));
     assert_eq!(nodes[heir].share(20_000) + nodes[1 - heir].share(20_000), LIMIT);
-    let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
+    let members: Vec<MemberInfo> = nodes.iter().map(Node::member_info).collect();
     let other = &mut nodes[1 - heir];
     other.escrow.handle_members(members.clone(), UnixMillis(21_020));
     let heirs = [members[heir].replica.clone()];
@@ -371,15 +386,15 @@ fn a_leaver_waits_until_its_heir_holds_its_rows_and_owns_its_share() {
     nodes[2].advance(21_020, &logs);
     assert!(nodes[2].escrow.is_settled());
     // The next window has two members; the heir forgets what it inherited with its windows.
-    (nodes[2].live, nodes[2].has_left) = (false, true);
-    gossip(&mut nodes, 30_000);
-    assert_eq!(total(&nodes[..2], 30_000), LIMIT);
+    (nodes[2].is_live, nodes[2].has_left) = (false, true);
+    gossip_among(&mut nodes, 30_000);
+    assert_eq!(total_shares(&nodes[..2], 30_000), LIMIT);
     assert_eq!(nodes[heir].escrow.status().inherited, [leaver]);
-    gossip(&mut nodes, 42_000);
+    gossip_among(&mut nodes, 42_000);
     assert_eq!(nodes[heir].escrow.status().inherited, []);
     assert_eq!(nodes[heir].escrow.handoff.record().executed.len(), 1);
     nodes.truncate(2);
-    gossip(&mut nodes, 50_000);
+    gossip_among(&mut nodes, 50_000);
     assert_eq!(nodes[heir].escrow.handoff.record().executed.len(), 0);
 }
 
@@ -402,8 +417,8 @@ fn an_heir_that_leaves_is_replaced_and_one_that_is_silent_is_not() {
             .map(|will| will.heir.node.to_string())
     };
     let chosen = [heir(&nodes[1]), heir(&nodes[2])];
-    nodes[0].live = false;
-    gossip(&mut nodes, 21_010);
+    nodes[0].is_live = false;
+    gossip_among(&mut nodes, 21_010);
     for (leaver, before) in [1, 2].into_iter().zip(chosen) {
         let named_the_silent_one = before.as_deref() == Some("a");
         assert_eq!(
@@ -413,15 +428,15 @@ fn an_heir_that_leaves_is_replaced_and_one_that_is_silent_is_not() {
             if named_the_silent_one { "silent" } else { "leaving" }
         );
     }
-    nodes[0].live = true;
-    gossip(&mut nodes, 21_020);
+    nodes[0].is_live = true;
+    gossip_among(&mut nodes, 21_020);
     assert!(nodes[1].escrow.is_settled() && nodes[2].escrow.is_settled());
     // Nobody is left to inherit from the last one.
     nodes[0].escrow.leave(UnixMillis(22_000));
-    gossip(&mut nodes, 22_010);
+    gossip_among(&mut nodes, 22_010);
     nodes[0].escrow.handle_released(5, &ALL_LOGS_RECEIVED);
     assert!(nodes[0].escrow.is_settled());
-    let mut gossip_only = Node::new("d", 1_000, 1, GOSSIP);
+    let mut gossip_only = Node::new("d", 1_000, 1, GOSSIP_MODE);
     gossip_only.escrow.leave(UnixMillis(2_000));
     assert!(gossip_only.escrow.is_settled(), "as without bounded rules");
 }
@@ -430,16 +445,16 @@ fn an_heir_that_leaves_is_replaced_and_one_that_is_silent_is_not() {
 fn a_leaver_waits_a_moment_for_an_heir_that_nobody_has_called_alive_yet() {
     for comes in [true, false] {
         let mut nodes = nodes_with_shares();
-        (nodes[1].live, nodes[2].live) = (false, false);
-        let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
+        (nodes[1].is_live, nodes[2].is_live) = (false, false);
+        let members: Vec<MemberInfo> = nodes.iter().map(Node::member_info).collect();
         let leaver = &mut nodes[0].escrow;
         leaver.handle_members(members.clone(), UnixMillis(21_000));
         leaver.leave(UnixMillis(21_000));
         leaver.handle_released(5, &ALL_LOGS_RECEIVED);
         assert!(leaver.awaits_release());
         if comes {
-            nodes[1].live = true;
-            let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
+            nodes[1].is_live = true;
+            let members: Vec<MemberInfo> = nodes.iter().map(Node::member_info).collect();
             let heir = nodes[1].escrow.me.clone();
             let leaver = &mut nodes[0].escrow;
             leaver.handle_members(members, UnixMillis(22_999));
@@ -461,38 +476,42 @@ fn the_limit_of_a_window_outlives_everybody_who_took_a_share_of_it() {
     for (leaver, name) in ["a", "b", "c"].into_iter().enumerate() {
         let now = 21_000 + 1_000 * leaver as u64;
         nodes[leaver].escrow.leave(UnixMillis(now));
-        gossip(&mut nodes, now + 10);
+        gossip_among(&mut nodes, now + 10);
         nodes[leaver].escrow.handle_released(5, &ALL_LOGS_RECEIVED);
-        gossip(&mut nodes, now + 20);
+        gossip_among(&mut nodes, now + 20);
         assert!(nodes[leaver].escrow.is_settled());
-        (nodes[leaver].live, nodes[leaver].has_left) = (false, true);
-        nodes.push(Node::new(name, now + 100, 2, BOUNDED).with_bounded_rule(now + 100));
-        gossip(&mut nodes, now + 110);
-        assert_eq!(total(&nodes[leaver + 1..], 20_000), LIMIT, "once {name} has gone");
+        (nodes[leaver].is_live, nodes[leaver].has_left) = (false, true);
+        nodes.push(Node::new(name, now + 100, 2, BOUNDED_MODE).with_bounded_rule(now + 100));
+        gossip_among(&mut nodes, now + 110);
+        assert_eq!(
+            total_shares(&nodes[leaver + 1..], 20_000),
+            LIMIT,
+            "once {name} has gone"
+        );
     }
-    gossip(&mut nodes, 30_000);
-    assert_eq!(total(&nodes[3..], 30_000), LIMIT);
+    gossip_among(&mut nodes, 30_000);
+    assert_eq!(total_shares(&nodes[3..], 30_000), LIMIT);
 }
 
 #[test]
 fn a_node_that_is_back_at_its_address_takes_its_share_again_though_nobody_says_that_its_former_process_stopped()
  {
     for (is_back_there, shares) in [(true, LIMIT), (false, 0)] {
-        let mut nodes = three_nodes(12_000);
+        let mut nodes = start_three_nodes(12_000);
         for (node, port) in nodes.iter_mut().zip(1..) {
             node.port = port;
             node.escrow.roster.set_retire_on_restart(false);
         }
-        gossip(&mut nodes, 13_000);
-        gossip(&mut nodes, 20_000);
-        nodes[2].live = false;
-        gossip(&mut nodes, 21_000);
+        gossip_among(&mut nodes, 13_000);
+        gossip_among(&mut nodes, 20_000);
+        nodes[2].is_live = false;
+        gossip_among(&mut nodes, 21_000);
         // All others are replaced after it, one by one.
         for former in [2, 0, 1] {
             let name = nodes[former].escrow.me.node.to_string();
             let now = 22_000 + 1_000 * former as u64;
-            nodes[former].live = false;
-            let mut next = Node::new(&name, now, 2, BOUNDED).with_bounded_rule(now);
+            nodes[former].is_live = false;
+            let mut next = Node::new(&name, now, 2, BOUNDED_MODE).with_bounded_rule(now);
             next.escrow.roster.set_retire_on_restart(false);
             next.port = if is_back_there {
                 nodes[former].port
@@ -500,41 +519,41 @@ fn a_node_that_is_back_at_its_address_takes_its_share_again_though_nobody_says_t
                 100 + former as u16
             };
             nodes.push(next);
-            gossip(&mut nodes, now + 100);
+            gossip_among(&mut nodes, now + 100);
         }
-        gossip(&mut nodes, 30_000);
-        gossip(&mut nodes, 40_000);
-        let live = nodes.iter().filter(|node| node.live);
+        gossip_among(&mut nodes, 30_000);
+        gossip_among(&mut nodes, 40_000);
+        let live = nodes.iter().filter(|node| node.is_live);
         assert_eq!(live.map(|node| node.share(40_000)).sum::<u64>(), shares);
     }
 }
 
 #[test]
 fn a_node_that_returns_after_membership_has_forgotten_it_still_replaces_its_former_life() {
-    let mut nodes = three_nodes(12_000);
+    let mut nodes = start_three_nodes(12_000);
     for (node, port) in nodes.iter_mut().zip(1..) {
         node.port = port;
         node.escrow.roster.set_retire_on_restart(false);
     }
-    gossip(&mut nodes, 13_000);
-    nodes[2].live = false;
-    gossip(&mut nodes, 20_000);
+    gossip_among(&mut nodes, 13_000);
+    nodes[2].is_live = false;
+    gossip_among(&mut nodes, 20_000);
     let former = nodes.remove(2);
-    gossip(&mut nodes, 3_000_000);
-    let mut next = Node::new("c", 3_001_000, 2, BOUNDED).with_bounded_rule(3_001_000);
+    gossip_among(&mut nodes, 3_000_000);
+    let mut next = Node::new("c", 3_001_000, 2, BOUNDED_MODE).with_bounded_rule(3_001_000);
     next.escrow.roster.set_retire_on_restart(false);
     next.port = former.port;
     nodes.push(next);
-    gossip(&mut nodes, 3_002_000);
-    gossip(&mut nodes, 3_010_000);
-    assert_eq!(total(&nodes, 3_010_000), LIMIT);
+    gossip_among(&mut nodes, 3_002_000);
+    gossip_among(&mut nodes, 3_010_000);
+    assert_eq!(total_shares(&nodes, 3_010_000), LIMIT);
     assert!(nodes[2].share(3_010_000) > 0);
 }
 
 #[test]
 fn a_node_that_returns_to_others_who_never_met_it_still_replaces_its_former_life() {
     let start = |name: &str, port: u16, now: u64| {
-        let mut node = Node::new(name, now, 2, BOUNDED).with_bounded_rule(now);
+        let mut node = Node::new(name, now, 2, BOUNDED_MODE).with_bounded_rule(now);
         node.escrow.roster.set_retire_on_restart(false);
         node.port = port;
         node
@@ -544,34 +563,34 @@ fn a_node_that_returns_to_others_who_never_met_it_still_replaces_its_former_life
         .zip(1..)
         .map(|(name, port)| start(name, port, 12_000))
         .collect();
-    gossip(&mut nodes, 20_000);
-    nodes[2].live = false;
-    gossip(&mut nodes, 21_000);
+    gossip_among(&mut nodes, 20_000);
+    nodes[2].is_live = false;
+    gossip_among(&mut nodes, 21_000);
     // Membership forgets the dead, and then the others are replaced, one by one.
     nodes.truncate(2);
     for (index, name) in [(0, "a"), (1, "b")] {
         let now = 100_000 * (index as u64 + 1);
-        nodes[index].live = false;
+        nodes[index].is_live = false;
         let port = nodes[index].port;
         nodes.push(start(name, port, now));
-        gossip(&mut nodes, now);
+        gossip_among(&mut nodes, now);
     }
     nodes.drain(..2);
-    gossip(&mut nodes, 250_000);
-    assert_eq!(total(&nodes, 250_000), 0, "c may be cut off, and spend");
+    gossip_among(&mut nodes, 250_000);
+    assert_eq!(total_shares(&nodes, 250_000), 0, "c may be cut off, and spend");
     nodes.push(start("c", 3, 260_000));
-    gossip(&mut nodes, 260_100);
-    gossip(&mut nodes, 270_000);
-    assert_eq!(total(&nodes, 270_000), LIMIT);
+    gossip_among(&mut nodes, 260_100);
+    gossip_among(&mut nodes, 270_000);
+    assert_eq!(total_shares(&nodes, 270_000), LIMIT);
 }
 
 #[test]
 fn a_node_that_is_gone_blocks_joiners_until_it_is_forgotten_and_a_live_one_is_not_forgotten() {
     let mut nodes = nodes_with_shares();
-    nodes[2].live = false;
-    nodes.push(Node::new("d", 22_000, 2, BOUNDED).with_bounded_rule(22_000));
-    gossip(&mut nodes, 23_000);
-    gossip(&mut nodes, 30_000);
+    nodes[2].is_live = false;
+    nodes.push(Node::new("d", 22_000, 2, BOUNDED_MODE).with_bounded_rule(22_000));
+    gossip_among(&mut nodes, 23_000);
+    gossip_among(&mut nodes, 30_000);
     let shares = |nodes: &[Node], start| nodes.iter().map(|node| node.share(start)).collect::<Vec<_>>();
     assert_eq!(shares(&nodes, 30_000)[3], 0);
     let missing = nodes[3].no_share_reason(30_000).unwrap().to_string();
@@ -583,15 +602,20 @@ fn a_node_that_is_gone_blocks_joiners_until_it_is_forgotten_and_a_live_one_is_no
     assert_eq!(forget(&mut nodes[0], "b"), Err(ForgetError::Alive));
     assert_eq!(forget(&mut nodes[0], "x"), Err(ForgetError::Unknown));
     assert_eq!(forget(&mut nodes[0], "a"), Err(ForgetError::Itself));
-    let mut gossiping = Node::new("e", 22_000, 2, GOSSIP);
+    let mut gossiping = Node::new("e", 22_000, 2, GOSSIP_MODE);
     assert_eq!(forget(&mut gossiping, "c"), Err(ForgetError::NotBounded));
     let gone = nodes[2].escrow.me.clone();
     assert_eq!(forget(&mut nodes[0], "c"), Ok(vec![gone]));
     assert_eq!(forget(&mut nodes[0], "c"), Err(ForgetError::Unknown));
-    gossip(&mut nodes, 31_010);
-    gossip(&mut nodes, 40_000);
+    gossip_among(&mut nodes, 31_010);
+    gossip_among(&mut nodes, 40_000);
     nodes.remove(2);
-    assert_eq!(total(&nodes, 40_000), LIMIT, "{:?}", shares(&nodes, 40_000));
+    assert_eq!(
+        total_shares(&nodes, 40_000),
+        LIMIT,
+        "{:?}",
+        shares(&nodes, 40_000)
+    );
 }
 
 /// A cluster with random gossip, restarts, departures and crashes. Tokens are summed over all nodes that may have spent them: a
@@ -601,10 +625,10 @@ fn a_node_that_is_gone_blocks_joiners_until_it_is_forgotten_and_a_live_one_is_no
 struct Simulation {
     nodes: Vec<Node>,
     rng: SmallRng,
-    skew: u64,
-    now: u64,
-    name_count: u32,
-    handoffs: u64,
+    clock_skew_ms: u64,
+    now_ms: u64,
+    generated_name_count: u32,
+    handoff_count: u64,
     admitted_by_window: BTreeMap<u64, u64>,
 }
 
@@ -613,45 +637,46 @@ impl Simulation {
         let mut sim = Self {
             nodes: Vec::new(),
             rng: SmallRng::seed_from_u64(seed),
-            skew,
-            now: 100_000,
-            name_count: 0,
-            handoffs: 0,
+            clock_skew_ms: skew,
+            now_ms: 100_000,
+            generated_name_count: 0,
+            handoff_count: 0,
             admitted_by_window: BTreeMap::new(),
         };
-        (0..3).for_each(|_| sim.boot(None));
+        (0..3).for_each(|_| sim.boot_node(None));
         sim
     }
 
-    fn boot(&mut self, name: Option<String>) {
-        let ahead_ms = self.rng.random_range(0..self.skew);
+    fn boot_node(&mut self, name: Option<String>) {
+        let ahead_ms = self.rng.random_range(0..self.clock_skew_ms);
         self.boot_with_clock_offset(ahead_ms, name);
     }
 
     fn boot_with_clock_offset(&mut self, ahead_ms: u64, name: Option<String>) {
         let name = name.unwrap_or_else(|| {
-            self.name_count += 1;
-            format!("n{}", self.name_count)
+            self.generated_name_count += 1;
+            format!("n{}", self.generated_name_count)
         });
-        let mut node = Node::with_skew(self.skew, &name, self.now + ahead_ms, 2, BOUNDED);
+        let mut node = Node::with_skew(self.clock_skew_ms, &name, self.now_ms + ahead_ms, 2, BOUNDED_MODE);
         node.clock_offset_ms = ahead_ms;
-        node.set_rules(self.now, BOUNDED);
+        node.set_rules(self.now_ms, BOUNDED_MODE);
         // Whatever it consumes later, its log has begun.
-        node.storage.logs.insert(node.escrow.me.clone(), 1);
+        node.storage.received_versions.insert(node.escrow.me.clone(), 1);
         self.nodes.push(node);
     }
 
-    fn live(&self) -> Vec<usize> {
+    fn live_node_indexes(&self) -> Vec<usize> {
         (0..self.nodes.len())
-            .filter(|index| self.nodes[*index].live)
+            .filter(|index| self.nodes[*index].is_live)
             .collect()
     }
 
     /// Sends the state of `sender`, and all states that it has received, to `receiver`.
     fn gossip_once(&mut self, receiver: usize, sender: usize) {
         let mut received = self.nodes[sender].peers.clone();
-        received.insert(sender, self.nodes[sender].info());
-        let (now, live): (u64, Vec<bool>) = (self.now, self.nodes.iter().map(|node| node.live).collect());
+        received.insert(sender, self.nodes[sender].member_info());
+        let (now, live): (u64, Vec<bool>) =
+            (self.now_ms, self.nodes.iter().map(|node| node.is_live).collect());
         let node = &mut self.nodes[receiver];
         let version = |info: &MemberInfo| {
             let roster = info.roster.as_ref().map_or(0, |record| record.version);
@@ -671,23 +696,23 @@ impl Simulation {
         for (info, index) in members.iter_mut().zip(node.peers.keys()) {
             info.live = live[*index];
         }
-        members.push(node.info());
+        members.push(node.member_info());
         node.escrow
             .handle_members(members, UnixMillis(now + node.clock_offset_ms));
     }
 
     /// Merges the rows and logs of `sender` into those of `receiver`.
-    fn replicate(&mut self, receiver: usize, sender: usize) {
+    fn replicate_logs(&mut self, receiver: usize, sender: usize) {
         self.forget_rows(sender);
         let storage = &self.nodes[sender].storage;
-        let (rows, logs) = (storage.rows.clone(), storage.logs.clone());
+        let (rows, logs) = (storage.consumed_tokens.clone(), storage.received_versions.clone());
         let storage = &mut self.nodes[receiver].storage;
         for (row, count) in rows {
-            let known = storage.rows.entry(row).or_default();
+            let known = storage.consumed_tokens.entry(row).or_default();
             *known = count.max(*known);
         }
         for (log, version) in logs {
-            let known = storage.logs.entry(log).or_default();
+            let known = storage.received_versions.entry(log).or_default();
             *known = version.max(*known);
         }
         self.forget_rows(receiver);
@@ -695,26 +720,35 @@ impl Simulation {
 
     fn forget_rows(&mut self, index: usize) {
         let alive: Vec<ReplicaId> = self
-            .live()
+            .live_node_indexes()
             .iter()
             .map(|index| self.nodes[*index].escrow.me.clone())
             .collect();
         let node = &mut self.nodes[index];
-        let clock = UnixMillis(self.now + node.clock_offset_ms);
+        let clock = UnixMillis(self.now_ms + node.clock_offset_ms);
         let grace = node.escrow.share_retention;
         node.storage
-            .rows
-            .retain(|(_, start), _| window(*start).end.plus(grace) > clock);
-        let NodeLogs { rows, logs } = &mut node.storage;
+            .consumed_tokens
+            .retain(|(_, start), _| window_starting_at(*start).end.plus(grace) > clock);
+        let NodeLogs {
+            consumed_tokens: rows,
+            received_versions: logs,
+        } = &mut node.storage;
         logs.retain(|log, _| alive.contains(log) || rows.keys().any(|(of, _)| of == log));
     }
 
     /// Spends a random part of a node's remaining tokens in its current window.
-    fn spend(&mut self, index: usize) {
+    fn spend_random_tokens(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        let clock = self.now + node.clock_offset_ms;
+        let clock = self.now_ms + node.clock_offset_ms;
         let start = clock - clock % PERIOD_MS;
-        let consumed = |id: &ReplicaId| node.storage.rows.get(&(id.clone(), start)).copied().unwrap_or(0);
+        let consumed = |id: &ReplicaId| {
+            node.storage
+                .consumed_tokens
+                .get(&(id.clone(), start))
+                .copied()
+                .unwrap_or(0)
+        };
         let by_others: u64 = node.escrow.handoff.inherited().map(consumed).sum();
         let me = node.escrow.me.clone();
         let left = node.share(start).saturating_sub(by_others + consumed(&me));
@@ -722,47 +756,47 @@ impl Simulation {
             return;
         }
         let hits = self.rng.random_range(1..=left);
-        *node.storage.logs.entry(me.clone()).or_default() += 1;
-        *node.storage.rows.entry((me, start)).or_default() += hits;
+        *node.storage.received_versions.entry(me.clone()).or_default() += 1;
+        *node.storage.consumed_tokens.entry((me, start)).or_default() += hits;
         *self.admitted_by_window.entry(start).or_default() += hits;
     }
 
-    fn advance(&mut self, index: usize) {
+    fn advance_node(&mut self, index: usize) {
         self.forget_rows(index);
         let node = &mut self.nodes[index];
         let outcome = node
             .escrow
-            .advance(UnixMillis(self.now + node.clock_offset_ms), &node.storage);
-        self.handoffs += u64::from(!outcome.inherited.is_empty());
+            .advance(UnixMillis(self.now_ms + node.clock_offset_ms), &node.storage);
+        self.handoff_count += u64::from(!outcome.inherited.is_empty());
         if node.escrow.awaits_release() {
-            let version = node.storage.logs[&node.escrow.me];
+            let version = node.storage.received_versions[&node.escrow.me];
             node.escrow.handle_released(version, &node.storage);
         }
         if node.escrow.is_settled() {
-            node.live = false;
+            node.is_live = false;
             node.has_left = true;
         }
     }
 
     fn step(&mut self) {
-        self.now += self.rng.random_range(1..800);
-        let live = self.live();
+        self.now_ms += self.rng.random_range(1..800);
+        let live = self.live_node_indexes();
         let pick = |rng: &mut SmallRng| live[rng.random_range(0..live.len())];
         for _ in 0..self.rng.random_range(0..8) {
             let (receiver, sender) = (pick(&mut self.rng), pick(&mut self.rng));
             if receiver != sender {
                 self.gossip_once(receiver, sender);
                 if self.rng.random_bool(0.5) {
-                    self.replicate(receiver, sender);
+                    self.replicate_logs(receiver, sender);
                 }
             }
         }
         for index in &live {
             if self.rng.random_bool(0.7) {
-                self.advance(*index);
+                self.advance_node(*index);
             }
             if self.rng.random_bool(0.2) {
-                self.spend(*index);
+                self.spend_random_tokens(*index);
             }
         }
         let staying = live
@@ -772,16 +806,16 @@ impl Simulation {
         let someone = pick(&mut self.rng);
         match self.rng.random_range(0..60) {
             0 if staying > 2 => {
-                let now = UnixMillis(self.now + self.nodes[someone].clock_offset_ms);
+                let now = UnixMillis(self.now_ms + self.nodes[someone].clock_offset_ms);
                 self.nodes[someone].escrow.leave(now);
             }
             1 if live.len() > 2 => {
                 // A crash, and its return under the same id.
-                self.nodes[someone].live = false;
+                self.nodes[someone].is_live = false;
                 let name = self.nodes[someone].escrow.me.node.to_string();
-                self.boot(Some(name));
+                self.boot_node(Some(name));
             }
-            2 if live.len() < 5 => self.boot(None),
+            2 if live.len() < 5 => self.boot_node(None),
             _ => {}
         }
     }
@@ -789,20 +823,20 @@ impl Simulation {
     /// Runs ten rounds of full gossip and replication, so that the cluster converges.
     fn converge(&mut self) {
         for _ in 0..10 {
-            self.now += 10;
-            let live = self.live();
+            self.now_ms += 10;
+            let live = self.live_node_indexes();
             for receiver in &live {
                 for sender in live.iter().filter(|sender| *sender != receiver) {
                     self.gossip_once(*receiver, *sender);
-                    self.replicate(*receiver, *sender);
+                    self.replicate_logs(*receiver, *sender);
                 }
             }
-            live.into_iter().for_each(|index| self.advance(index));
+            live.into_iter().for_each(|index| self.advance_node(index));
         }
     }
 
-    fn check(&self, seed: u64) {
-        let current = self.now - self.now % PERIOD_MS;
+    fn assert_invariants(&self, seed: u64) {
+        let current = self.now_ms - self.now_ms % PERIOD_MS;
         for start in [current - PERIOD_MS, current, current + PERIOD_MS] {
             let passed_on = |node: &&Node| {
                 let me = &node.escrow.me;
@@ -816,7 +850,7 @@ impl Simulation {
             assert!(
                 sum.max(admitted) <= LIMIT,
                 "seed {seed} at {}: {sum} dealt out and {admitted} admitted of window {start}",
-                self.now
+                self.now_ms
             );
         }
     }
@@ -826,7 +860,7 @@ impl Simulation {
         for node in self
             .nodes
             .iter()
-            .filter(|node| node.live && node.escrow.is_leaving())
+            .filter(|node| node.is_live && node.escrow.is_leaving())
         {
             let will = node.escrow.handoff.record().will.as_ref().unwrap();
             let heir = self
@@ -835,7 +869,7 @@ impl Simulation {
                 .find(|other| other.escrow.me == will.heir)
                 .unwrap();
             assert!(
-                !heir.live,
+                !heir.is_live,
                 "seed {seed}: {} waits for {}",
                 node.escrow.me, heir.escrow.me
             );
@@ -851,13 +885,13 @@ fn never_more_than_the_limit_is_dealt_out_or_admitted_whatever_is_heard_and_whoe
             let mut sim = Simulation::start(seed, skew);
             for _ in 0..400 {
                 sim.step();
-                sim.check(seed);
-                let start = sim.now - sim.now % PERIOD_MS;
-                full += u64::from(total(&sim.nodes, start) >= LIMIT);
+                sim.assert_invariants(seed);
+                let start = sim.now_ms - sim.now_ms % PERIOD_MS;
+                full += u64::from(total_shares(&sim.nodes, start) >= LIMIT);
             }
             sim.converge();
             sim.assert_handoffs_done(seed);
-            handoffs += sim.handoffs;
+            handoffs += sim.handoff_count;
             spent += sim
                 .admitted_by_window
                 .values()
@@ -884,22 +918,22 @@ fn what_a_leaver_spent_is_known_as_long_as_an_heir_may_spend_in_the_window_by_it
     }
     let start = 120_000;
     for now in [100_000, start - 5_900, start] {
-        sim.now = now;
+        sim.now_ms = now;
         sim.converge();
     }
-    assert_eq!(total(&sim.nodes, start), LIMIT);
-    sim.now = start + 2_000;
-    (0..200).for_each(|_| sim.spend(0));
+    assert_eq!(total_shares(&sim.nodes, start), LIMIT);
+    sim.now_ms = start + 2_000;
+    (0..200).for_each(|_| sim.spend_random_tokens(0));
     assert_eq!(sim.admitted_by_window[&start], LIMIT / 3);
     // By its clock the window has been over for a second; the heir hears of it later, when it is still open there.
-    sim.now = start + PERIOD_MS - 4_900;
-    sim.nodes[0].escrow.leave(UnixMillis(sim.now + 5_900));
-    sim.advance(0);
-    sim.now += 1_500;
+    sim.now_ms = start + PERIOD_MS - 4_900;
+    sim.nodes[0].escrow.leave(UnixMillis(sim.now_ms + 5_900));
+    sim.advance_node(0);
+    sim.now_ms += 1_500;
     sim.converge();
-    assert!(!sim.nodes[0].live, "its will is executed");
+    assert!(!sim.nodes[0].is_live, "its will is executed");
     for node in [1, 2] {
-        (0..200).for_each(|_| sim.spend(node));
+        (0..200).for_each(|_| sim.spend_random_tokens(node));
     }
     assert_eq!(sim.admitted_by_window[&start], LIMIT);
 }

@@ -14,7 +14,7 @@ use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::safety_rules::ActiveSafetyRules;
 use super::share::{Membership, rendezvous_hash};
-use super::tokens::allowance;
+use super::tokens::token_allowance;
 use crate::replica::ReplicaId;
 
 /// The atomic, versioned record in which a replica publishes its own handoff and acknowledges those of others.
@@ -84,14 +84,14 @@ pub enum HandoffError {
 pub struct HandoffState {
     me: ReplicaId,
     local_record: HandoffRecord,
-    inherited: BTreeMap<ReplicaId, InheritedShares>,
+    inherited_shares: BTreeMap<ReplicaId, InheritedShares>,
     safety_rules: ActiveSafetyRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct InheritedShares {
-    final_version: u64,
-    shares: Vec<Arc<Membership>>,
+    final_log_version: u64,
+    memberships: Vec<Arc<Membership>>,
 }
 
 impl HandoffRecord {
@@ -127,7 +127,7 @@ impl HandoffState {
                 version: 1,
                 ..HandoffRecord::default()
             },
-            inherited: BTreeMap::new(),
+            inherited_shares: BTreeMap::new(),
             safety_rules: ActiveSafetyRules::ALL,
         }
     }
@@ -163,8 +163,8 @@ impl HandoffState {
             return Err(HandoffError::Malformed);
         }
         for (replica, part) in &entries {
-            let (held, needed) = (held(replica), part.final_version);
-            if held < needed && self.safety_rules.get().wait_for_log {
+            let (held, needed) = (held(replica), part.final_log_version);
+            if held < needed && self.safety_rules.get().wait_for_leaver_log {
                 return Err(HandoffError::Incomplete {
                     replica: replica.clone(),
                     held,
@@ -173,7 +173,7 @@ impl HandoffState {
             }
         }
         for (replica, part) in entries {
-            self.inherited.entry(replica).or_insert(part);
+            self.inherited_shares.entry(replica).or_insert(part);
         }
         self.local_record.executed.insert(leaver.clone());
         self.local_record.version += 1;
@@ -208,14 +208,14 @@ impl HandoffState {
             memberships: Vec::new(),
         };
         let open = |membership: &&'a Arc<Membership>| is_open(membership.start());
-        handoff.add(&self.me, final_version, taken.into_iter().filter(open));
-        for (replica, part) in &self.inherited {
-            let shares = part.shares.iter().filter(|share| is_open(share.start()));
+        handoff.add_replica_shares(&self.me, final_version, taken.into_iter().filter(open));
+        for (replica, part) in &self.inherited_shares {
+            let shares = part.memberships.iter().filter(|share| is_open(share.start()));
             let mut shares = shares.peekable();
             match (has_rows(replica), shares.peek()) {
                 (false, None) => {}
-                (false, Some(_)) => handoff.add(replica, 0, shares),
-                (true, _) => handoff.add(replica, part.final_version, shares),
+                (false, Some(_)) => handoff.add_replica_shares(replica, 0, shares),
+                (true, _) => handoff.add_replica_shares(replica, part.final_log_version, shares),
             }
         }
         let record = HandoffRecord {
@@ -268,17 +268,17 @@ impl HandoffState {
     /// node is certain to have its rows.
     #[must_use]
     pub fn is_executed(&self, successor: &HandoffRecord) -> bool {
-        successor.executed.contains(&self.me) || !self.safety_rules.get().wait_for_ack
+        successor.executed.contains(&self.me) || !self.safety_rules.get().wait_for_handoff_ack
     }
 
     /// Returns the memberships of the inherited shares.
     pub fn memberships(&self) -> impl Iterator<Item = &Arc<Membership>> {
-        self.inherited.values().flat_map(|part| &part.shares)
+        self.inherited_shares.values().flat_map(|part| &part.memberships)
     }
 
     /// Returns the replicas whose rows this one has taken over. Grants to them count as grants to this replica.
     pub fn inherited(&self) -> impl Iterator<Item = &ReplicaId> {
-        self.inherited.keys()
+        self.inherited_shares.keys()
     }
 
     /// Returns the total tokens that this replica may consume for one key and window: its own and inherited shares, plus the
@@ -295,7 +295,7 @@ impl HandoffState {
         let memberships = self.memberships().map(Arc::as_ref).chain(taken);
         let shares = memberships.map(|membership| membership.share(limit, key, window));
         let grants = self.inherited().chain([&self.me]).map(received);
-        allowance(
+        token_allowance(
             shares.fold(0, u64::saturating_add),
             grants,
             self.inherited().map(consumed),
@@ -305,10 +305,10 @@ impl HandoffState {
     /// Drops the inherited shares of expired windows, and the replicas that then have neither shares nor rows. A share is kept
     /// if its window start is in `open`, or is after `clock` because the departed replica's clock was ahead.
     pub fn retain(&mut self, open: &[UnixMillis], clock: UnixMillis, has_rows: impl Fn(&ReplicaId) -> bool) {
-        self.inherited.retain(|replica, part| {
-            part.shares
+        self.inherited_shares.retain(|replica, part| {
+            part.memberships
                 .retain(|membership| open.contains(&membership.start()) || membership.start() > clock);
-            !part.shares.is_empty() || has_rows(replica)
+            !part.memberships.is_empty() || has_rows(replica)
         });
     }
 
@@ -316,7 +316,7 @@ impl HandoffState {
     /// waits for them, and accepting such a handoff again would add no tokens.
     pub fn forget_executed(&mut self, known: impl Fn(&ReplicaId) -> bool) {
         let before = self.local_record.executed.len();
-        let inherited = &self.inherited;
+        let inherited = &self.inherited_shares;
         self.local_record
             .executed
             .retain(|leaver| known(leaver) || inherited.contains_key(leaver));
@@ -324,14 +324,14 @@ impl HandoffState {
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
+    pub(super) fn with_safety_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
         self.safety_rules = rules.into();
         self
     }
 }
 
 impl Handoff {
-    fn add<'a>(
+    fn add_replica_shares<'a>(
         &mut self,
         replica: &ReplicaId,
         final_version: u64,
@@ -365,8 +365,8 @@ impl Handoff {
             };
             let shares = entry.shares.iter().map(share).collect::<Option<_>>()?;
             let part = InheritedShares {
-                final_version: entry.final_version,
-                shares,
+                final_log_version: entry.final_version,
+                memberships: shares,
             };
             if entries.insert(entry.replica.clone(), part).is_some() {
                 return None;

@@ -23,13 +23,17 @@ fn membership(holder: &str) -> Arc<Membership> {
     Arc::new(Membership::try_new(WINDOW.start, &replica(holder), members).unwrap())
 }
 
-fn state(node: &str) -> HandoffState {
+fn new_handoff_state(node: &str) -> HandoffState {
     HandoffState::new(replica(node))
 }
 
 #[test]
 fn handoffs_chain_and_the_last_successor_owns_the_unspent_tokens() {
-    let (mut a, mut b, mut c) = (state("a"), state("b"), state("c"));
+    let (mut a, mut b, mut c) = (
+        new_handoff_state("a"),
+        new_handoff_state("b"),
+        new_handoff_state("c"),
+    );
     a.bequeath(&replica("b"), 5, [&membership("a")], |_| true, |_| true)
         .unwrap();
     assert!(!a.is_executed(b.record()));
@@ -73,7 +77,11 @@ fn handoffs_chain_and_the_last_successor_owns_the_unspent_tokens() {
 
 #[test]
 fn a_handoff_is_redirected_only_if_its_successor_left_without_accepting_it() {
-    let (mut a, mut b, mut c) = (state("a"), state("b"), state("c"));
+    let (mut a, mut b, mut c) = (
+        new_handoff_state("a"),
+        new_handoff_state("b"),
+        new_handoff_state("c"),
+    );
     a.bequeath(&replica("b"), 5, [&membership("a")], |_| true, |_| true)
         .unwrap();
     assert_eq!(
@@ -96,23 +104,23 @@ fn a_handoff_is_redirected_only_if_its_successor_left_without_accepting_it() {
     assert_eq!(c.execute(&replica("a"), &first, |_| 9), Err(HandoffError::NoWill));
     assert_eq!(c.execute(&replica("a"), a.record(), |_| 9), Ok(true));
     assert_eq!(
-        state("d").revise(b.record(), &replica("c")),
+        new_handoff_state("d").revise(b.record(), &replica("c")),
         Err(HandoffError::NoWill)
     );
 }
 
 #[test]
 fn inconsistent_handoffs_are_rejected() {
-    let mut a = state("a");
+    let mut a = new_handoff_state("a");
     a.bequeath(&replica("b"), 5, [&membership("a")], |_| true, |_| true)
         .unwrap();
     let good = a.record().clone();
     let spoil = |change: fn(&mut Handoff)| {
         let mut record = good.clone();
         record.will.as_mut().map(change).unwrap();
-        let mut b = state("b");
+        let mut b = new_handoff_state("b");
         let refused = b.execute(&replica("a"), &record, |_| u64::MAX);
-        assert_eq!(b, state("b"));
+        assert_eq!(b, new_handoff_state("b"));
         refused
     };
     let malformed = Err(HandoffError::Malformed);
@@ -143,7 +151,11 @@ fn handoffs_spread_over_other_nodes() {
 
 #[test]
 fn a_handoff_omits_expired_shares_and_logs() {
-    let (mut a, mut b, mut c) = (state("a"), state("b"), state("c"));
+    let (mut a, mut b, mut c) = (
+        new_handoff_state("a"),
+        new_handoff_state("b"),
+        new_handoff_state("c"),
+    );
     a.bequeath(&replica("b"), 5, [&membership("a")], |_| true, |_| true)
         .unwrap();
     assert_eq!(b.execute(&replica("a"), a.record(), |_| 5), Ok(true));

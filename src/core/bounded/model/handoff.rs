@@ -7,7 +7,7 @@ use stateright::{Model, Property};
 use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::super::Membership;
-use super::{HashedCow, assert_holds, assert_violates};
+use super::{HashedCow, assert_properties_hold, assert_violates};
 use crate::bounded::handoff::{HandoffRecord, HandoffState};
 use crate::bounded::safety_rules::SafetyRules;
 use crate::replica::{Generation, ReplicaId};
@@ -23,20 +23,20 @@ const KEY: KeyHash = KeyHash(5);
 
 #[derive(Clone, Debug)]
 struct HandoffModel {
-    replicas: usize,
+    replica_count: usize,
     limit: u64,
     departures_max: usize,
     crashes_max: usize,
-    redirects_max: usize,
+    successor_changes_max: usize,
     rules: SafetyRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
     replicas: Vec<HashedCow<Replica>>,
-    departures: usize,
-    crashes: usize,
-    redirects: usize,
+    departure_count: usize,
+    crash_count: usize,
+    successor_change_count: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -44,9 +44,9 @@ struct Replica {
     handoff: HandoffState,
     phase: Phase,
     /// The admitted hits. With only one row, this is also the version of the replica's log.
-    consumed: u64,
+    consumed_tokens: u64,
     /// The received log version of each replica.
-    log_versions: Vec<u64>,
+    received_log_versions: Vec<u64>,
     /// Every record it published.
     published_records: Vec<HandoffRecord>,
 }
@@ -62,33 +62,33 @@ enum Phase {
 enum Action {
     Admit(usize),
     /// Delivers the rows of a log up to a version, from any replica that has them.
-    Replicate {
+    ReplicateLog {
         to: usize,
-        log: usize,
+        log_owner: usize,
         version: u64,
     },
     Leave {
         leaver: usize,
         successor: usize,
     },
-    Accept {
+    AcceptHandoff {
         successor: usize,
         leaver: usize,
-        record: usize,
+        record_index: usize,
     },
-    Redirect {
+    ChangeSuccessor {
         leaver: usize,
-        record: usize,
+        record_index: usize,
         successor: usize,
     },
     Exit {
         leaver: usize,
-        record: usize,
+        record_index: usize,
     },
     Crash(usize),
 }
 
-fn id(replica: usize) -> ReplicaId {
+fn replica_id(replica: usize) -> ReplicaId {
     let node = format!("n{replica}").parse().expect("a valid node id");
     ReplicaId {
         node,
@@ -101,7 +101,7 @@ impl Replica {
         self.handoff.record().will.is_some()
     }
 
-    fn publish(&mut self) {
+    fn publish_handoff_record(&mut self) {
         if self.published_records.last() != Some(self.handoff.record()) {
             self.published_records.push(self.handoff.record().clone());
         }
@@ -110,58 +110,58 @@ impl Replica {
 
 impl HandoffModel {
     fn membership(&self, holder: usize) -> Arc<Membership> {
-        let members = (0..self.replicas).map(id);
-        Membership::try_new(WINDOW.start, &id(holder), members)
+        let members = (0..self.replica_count).map(replica_id);
+        Membership::try_new(WINDOW.start, &replica_id(holder), members)
             .map(Arc::new)
             .expect("a member")
     }
 
-    fn remaining(&self, state: &State, at: usize) -> u64 {
+    fn remaining_tokens(&self, state: &State, at: usize) -> u64 {
         let replica = &state.replicas[at];
         let consumed = |other: &ReplicaId| {
-            let index = (0..self.replicas).find(|index| id(*index) == *other);
-            index.map_or(0, |index| replica.log_versions[index])
+            let index = (0..self.replica_count).find(|index| replica_id(*index) == *other);
+            index.map_or(0, |index| replica.received_log_versions[index])
         };
         let row = (self.limit, KEY, WINDOW);
         let allowance = replica
             .handoff
             .allowance(row, Some(&self.membership(at)), |_| 0, consumed);
-        allowance.saturating_sub(replica.consumed)
+        allowance.saturating_sub(replica.consumed_tokens)
     }
 
-    fn add_actions(&self, state: &State, at: usize, actions: &mut Vec<Action>) {
+    fn add_enabled_actions(&self, state: &State, at: usize, actions: &mut Vec<Action>) {
         let replica = &state.replicas[at];
-        let others = || (0..self.replicas).filter(move |other| *other != at);
-        if !replica.has_handoff() && self.remaining(state, at) > 0 {
+        let others = || (0..self.replica_count).filter(move |other| *other != at);
+        if !replica.has_handoff() && self.remaining_tokens(state, at) > 0 {
             actions.push(Action::Admit(at));
         }
-        if !replica.has_handoff() && state.departures < self.departures_max {
+        if !replica.has_handoff() && state.departure_count < self.departures_max {
             actions.extend(others().map(|successor| Action::Leave {
                 leaver: at,
                 successor,
             }));
         }
-        if state.crashes < self.crashes_max {
+        if state.crash_count < self.crashes_max {
             actions.push(Action::Crash(at));
         }
         for other in others() {
             let relayed = others().filter(|third| state.replicas[*third].phase == Phase::Running);
             let newest = relayed
-                .map(|third| state.replicas[third].log_versions[other])
+                .map(|third| state.replicas[third].received_log_versions[other])
                 .max()
                 .unwrap_or(0);
-            let versions = replica.log_versions[other] + 1..=newest;
-            actions.extend(versions.map(|version| Action::Replicate {
+            let versions = replica.received_log_versions[other] + 1..=newest;
+            actions.extend(versions.map(|version| Action::ReplicateLog {
                 to: at,
-                log: other,
+                log_owner: other,
                 version,
             }));
             for (record, published) in state.replicas[other].published_records.iter().enumerate() {
                 if published.will.is_some() {
-                    actions.push(Action::Accept {
+                    actions.push(Action::AcceptHandoff {
                         successor: at,
                         leaver: other,
-                        record,
+                        record_index: record,
                     });
                 }
                 if replica.has_handoff()
@@ -170,14 +170,17 @@ impl HandoffModel {
                         .record()
                         .will
                         .as_ref()
-                        .is_some_and(|w| w.heir == id(other))
+                        .is_some_and(|w| w.heir == replica_id(other))
                 {
-                    actions.push(Action::Exit { leaver: at, record });
-                    if state.redirects < self.redirects_max {
+                    actions.push(Action::Exit {
+                        leaver: at,
+                        record_index: record,
+                    });
+                    if state.successor_change_count < self.successor_changes_max {
                         let heirs = others().filter(|successor| *successor != other);
-                        actions.extend(heirs.map(|successor| Action::Redirect {
+                        actions.extend(heirs.map(|successor| Action::ChangeSuccessor {
                             leaver: at,
-                            record,
+                            record_index: record,
                             successor,
                         }));
                     }
@@ -193,100 +196,110 @@ impl Model for HandoffModel {
 
     fn init_states(&self) -> Vec<State> {
         let replica = |at: usize| {
-            let handoff = HandoffState::new(id(at)).with_rules(self.rules);
+            let handoff = HandoffState::new(replica_id(at)).with_safety_rules(self.rules);
             let published = vec![handoff.record().clone()];
-            let log_versions = vec![0; self.replicas];
+            let log_versions = vec![0; self.replica_count];
             HashedCow::new(Replica {
                 handoff,
                 phase: Phase::Running,
-                consumed: 0,
-                log_versions,
+                consumed_tokens: 0,
+                received_log_versions: log_versions,
                 published_records: published,
             })
         };
-        let replicas = (0..self.replicas).map(replica).collect();
+        let replicas = (0..self.replica_count).map(replica).collect();
         vec![State {
             replicas,
-            departures: 0,
-            crashes: 0,
-            redirects: 0,
+            departure_count: 0,
+            crash_count: 0,
+            successor_change_count: 0,
         }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        for at in (0..self.replicas).filter(|at| state.replicas[*at].phase == Phase::Running) {
-            self.add_actions(state, at, actions);
+        for at in (0..self.replica_count).filter(|at| state.replicas[*at].phase == Phase::Running) {
+            self.add_enabled_actions(state, at, actions);
         }
     }
 
     fn next_state(&self, last: &State, action: Action) -> Option<State> {
         let mut state = last.clone();
         match action {
-            Action::Admit(at) => state.replicas[at].change(|replica| {
-                replica.consumed += 1;
-                replica.log_versions[at] += 1;
+            Action::Admit(at) => state.replicas[at].modify(|replica| {
+                replica.consumed_tokens += 1;
+                replica.received_log_versions[at] += 1;
             }),
-            Action::Replicate { to, log, version } => {
-                state.replicas[to].change(|replica| replica.log_versions[log] = version);
+            Action::ReplicateLog {
+                to,
+                log_owner: log,
+                version,
+            } => {
+                state.replicas[to].modify(|replica| replica.received_log_versions[log] = version);
             }
             Action::Leave { leaver, successor } => {
-                state.departures += 1;
+                state.departure_count += 1;
                 let taken = self.membership(leaver);
-                state.replicas[leaver].change(|replica| {
-                    let end = replica.consumed;
+                state.replicas[leaver].modify(|replica| {
+                    let end = replica.consumed_tokens;
                     replica
                         .handoff
-                        .bequeath(&id(successor), end, [&taken], |_| true, |_| true)
+                        .bequeath(&replica_id(successor), end, [&taken], |_| true, |_| true)
                         .ok()?;
-                    replica.publish();
+                    replica.publish_handoff_record();
                     Some(())
                 })?;
             }
-            Action::Accept {
+            Action::AcceptHandoff {
                 successor,
                 leaver,
-                record,
+                record_index: record,
             } => {
                 let record = last.replicas[leaver].published_records[record].clone();
-                state.replicas[successor].change(|replica| {
+                state.replicas[successor].modify(|replica| {
                     let log_versions = |other: &ReplicaId| {
-                        let index = (0..self.replicas).find(|index| id(*index) == *other);
-                        index.map_or(0, |index| replica.log_versions[index])
+                        let index = (0..self.replica_count).find(|index| replica_id(*index) == *other);
+                        index.map_or(0, |index| replica.received_log_versions[index])
                     };
-                    replica.handoff.execute(&id(leaver), &record, log_versions).ok()?;
-                    replica.publish();
+                    replica
+                        .handoff
+                        .execute(&replica_id(leaver), &record, log_versions)
+                        .ok()?;
+                    replica.publish_handoff_record();
                     Some(())
                 })?;
             }
-            Action::Redirect {
+            Action::ChangeSuccessor {
                 leaver,
-                record,
+                record_index: record,
                 successor,
             } => {
-                state.redirects += 1;
+                state.successor_change_count += 1;
                 let first = &last.replicas[leaver].handoff.record().will.as_ref()?.heir;
-                let first = (0..self.replicas).find(|index| id(*index) == *first)?;
+                let first = (0..self.replica_count).find(|index| replica_id(*index) == *first)?;
                 let record = &last.replicas[first].published_records[record];
-                state.replicas[leaver].change(|replica| {
-                    replica.handoff.revise(record, &id(successor)).ok()?;
-                    replica.publish();
+                state.replicas[leaver].modify(|replica| {
+                    replica.handoff.revise(record, &replica_id(successor)).ok()?;
+                    replica.publish_handoff_record();
                     Some(())
                 })?;
             }
-            Action::Exit { leaver, record } => {
+            Action::Exit {
+                leaver,
+                record_index: record,
+            } => {
                 let successor = &last.replicas[leaver].handoff.record().will.as_ref()?.heir;
-                let successor = (0..self.replicas).find(|index| id(*index) == *successor)?;
+                let successor = (0..self.replica_count).find(|index| replica_id(*index) == *successor)?;
                 if !last.replicas[leaver]
                     .handoff
                     .is_executed(&last.replicas[successor].published_records[record])
                 {
                     return None;
                 }
-                state.replicas[leaver].change(|replica| replica.phase = Phase::Exited);
+                state.replicas[leaver].modify(|replica| replica.phase = Phase::Exited);
             }
             Action::Crash(at) => {
-                state.crashes += 1;
-                state.replicas[at].change(|replica| replica.phase = Phase::Crashed);
+                state.crash_count += 1;
+                state.replicas[at].modify(|replica| replica.phase = Phase::Crashed);
             }
         }
         (state != *last).then_some(state)
@@ -295,12 +308,12 @@ impl Model for HandoffModel {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(SAFETY_PROPERTY, |model: &Self, state: &State| {
-                total(state) <= model.limit
+                total_admitted(state) <= model.limit
             }),
             Property::always(CONSERVATION_PROPERTY, |_, state: &State| {
                 let owned = |leaver: usize| {
                     let executed = |successor: &HashedCow<Replica>| {
-                        successor.handoff.record().executed.contains(&id(leaver))
+                        successor.handoff.record().executed.contains(&replica_id(leaver))
                     };
                     state.replicas.iter().any(executed)
                 };
@@ -314,45 +327,45 @@ impl Model for HandoffModel {
                         .replicas
                         .iter()
                         .filter(|replica| replica.phase == Phase::Exited);
-                    leavers.count() > 0 && total(state) == model.limit
+                    leavers.count() > 0 && total_admitted(state) == model.limit
                 },
             ),
         ]
     }
 }
 
-fn total(state: &State) -> u64 {
-    state.replicas.iter().map(|replica| replica.consumed).sum()
+fn total_admitted(state: &State) -> u64 {
+    state.replicas.iter().map(|replica| replica.consumed_tokens).sum()
 }
 
-fn model(replicas: usize, leaves: usize) -> HandoffModel {
+fn handoff_model(replicas: usize, leaves: usize) -> HandoffModel {
     HandoffModel {
-        replicas,
+        replica_count: replicas,
         limit: 3,
         departures_max: leaves,
         crashes_max: 0,
-        redirects_max: 0,
+        successor_changes_max: 0,
         rules: SafetyRules::ALL,
     }
 }
 
 #[test]
 fn graceful_handoffs_never_duplicate_or_lose_tokens() {
-    assert_holds("one leaves", &model(3, 1));
-    assert_holds("two leave, chained", &model(3, 2));
-    assert_holds(
+    assert_properties_hold("one leaves", &handoff_model(3, 1));
+    assert_properties_hold("two leave, chained", &handoff_model(3, 2));
+    assert_properties_hold(
         "two leave, one revises, one crashes",
         &HandoffModel {
-            redirects_max: 1,
+            successor_changes_max: 1,
             crashes_max: 1,
-            ..model(3, 2)
+            ..handoff_model(3, 2)
         },
     );
-    assert_holds(
+    assert_properties_hold(
         "four replicas",
         &HandoffModel {
             limit: 4,
-            ..model(4, 2)
+            ..handoff_model(4, 2)
         },
     );
 }
@@ -360,26 +373,32 @@ fn graceful_handoffs_never_duplicate_or_lose_tokens() {
 #[test]
 fn without_the_rows_an_heir_spends_what_the_leaver_spent() {
     let rules = SafetyRules {
-        wait_for_log: false,
+        wait_for_leaver_log: false,
         ..SafetyRules::ALL
     };
     assert_violates(
         "no completeness",
         SAFETY_PROPERTY,
-        HandoffModel { rules, ..model(2, 1) },
+        HandoffModel {
+            rules,
+            ..handoff_model(2, 1)
+        },
     );
 }
 
 #[test]
 fn without_the_acknowledgement_a_leaver_exits_with_rights_that_nobody_owns() {
     let rules = SafetyRules {
-        wait_for_ack: false,
+        wait_for_handoff_ack: false,
         ..SafetyRules::ALL
     };
     assert_violates(
         "no acknowledgement",
         CONSERVATION_PROPERTY,
-        HandoffModel { rules, ..model(2, 1) },
+        HandoffModel {
+            rules,
+            ..handoff_model(2, 1)
+        },
     );
 }
 
@@ -393,9 +412,9 @@ fn without_the_guard_a_revised_will_has_two_heirs() {
         "no guard on revision",
         SAFETY_PROPERTY,
         HandoffModel {
-            redirects_max: 1,
+            successor_changes_max: 1,
             rules,
-            ..model(3, 1)
+            ..handoff_model(3, 1)
         },
     );
 }

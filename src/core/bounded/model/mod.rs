@@ -47,7 +47,7 @@ impl<T: Hash> HashedCow<T> {
 }
 
 impl<T: Clone + Hash> HashedCow<T> {
-    fn change<R>(&mut self, change: impl FnOnce(&mut T) -> R) -> R {
+    fn modify<R>(&mut self, change: impl FnOnce(&mut T) -> R) -> R {
         let mut value = (*self.value).clone();
         let result = change(&mut value);
         *self = Self::new(value);
@@ -84,7 +84,7 @@ fn states_max() -> usize {
 }
 
 /// Asserts that no forbidden state of `model` is reachable and, if exploration is exhaustive, that every expected state is.
-pub(crate) fn assert_holds<M>(name: &str, model: &M)
+pub(crate) fn assert_properties_hold<M>(name: &str, model: &M)
 where
     M: Model + Clone + Send + Sync + 'static,
     M::State: Hash + Send + Sync + std::fmt::Debug + Clone + PartialEq,
@@ -115,11 +115,11 @@ where
     {
         checker.assert_no_discovery(property.name);
     }
-    random_walks(name, model, |_| {});
+    run_random_walks(name, model, |_| {});
 }
 
 /// Explores random walks from a fixed seed, and passes the last state of each to `at_end`.
-fn random_walks<M>(name: &str, model: &M, mut at_end: impl FnMut(M::State))
+fn run_random_walks<M>(name: &str, model: &M, mut at_end: impl FnMut(M::State))
 where
     M: Model,
     M::State: Clone,

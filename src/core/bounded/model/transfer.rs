@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::{HashedCow, assert_holds, assert_violates};
+use super::{HashedCow, assert_properties_hold, assert_violates};
 use crate::bounded::safety_rules::SafetyRules;
 use crate::bounded::tokens::{TokenAccount, TokenExchange, TokenRequest};
 
@@ -15,7 +15,7 @@ const CONSERVATION_PROPERTY: &str = "no right is lost or made";
 
 #[derive(Clone, Debug)]
 struct TransferModel {
-    shares: Vec<u64>,
+    initial_shares: Vec<u64>,
     /// The costs of the arriving requests, in hits.
     request_costs: Vec<u64>,
     /// The number of times that each replica may poll for tokens.
@@ -27,71 +27,73 @@ struct TransferModel {
 struct State {
     rows: Vec<HashedCow<Row>>,
     /// Every token request sent, as (requester, grantor, request).
-    requests: BTreeSet<(usize, usize, TokenRequest)>,
+    sent_token_requests: BTreeSet<(usize, usize, TokenRequest)>,
     /// Every grant published, as (grantor, recipient, cumulative tokens).
-    grants: BTreeSet<(usize, usize, u64)>,
+    published_grants: BTreeSet<(usize, usize, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Row {
-    tokens: TokenExchange<usize>,
-    received: Vec<u64>,
-    consumed: u64,
+    token_exchange: TokenExchange<usize>,
+    received_by_grantor: Vec<u64>,
+    consumed_tokens: u64,
     share: u64,
-    polls: usize,
+    poll_count: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Action {
     Admit {
-        at: usize,
+        replica: usize,
         hits: u64,
     },
     /// A request for `hits` finds too few tokens and waits; 0 means that it gave up.
-    Wait {
-        at: usize,
+    WaitForTokens {
+        replica: usize,
         hits: u64,
     },
-    Poll {
-        at: usize,
+    PollTokenRequests {
+        replica: usize,
     },
-    Serve {
+    AnswerTokenRequest {
         requester: usize,
         grantor: usize,
-        ask: TokenRequest,
+        request: TokenRequest,
     },
-    Receive {
+    ReceiveGrant {
         grantor: usize,
         recipient: usize,
-        cumulative: u64,
+        cumulative_tokens: u64,
     },
 }
 
 struct RowAccount<'a> {
     allowance: u64,
-    consumed: &'a mut u64,
+    consumed_tokens: &'a mut u64,
 }
 
 impl TokenAccount for RowAccount<'_> {
     fn left(&self) -> u64 {
-        self.allowance.saturating_sub(*self.consumed)
+        self.allowance.saturating_sub(*self.consumed_tokens)
     }
     fn deduct(&mut self, hits: u64) -> u64 {
         let hits = hits.min(self.left());
-        *self.consumed += hits;
+        *self.consumed_tokens += hits;
         hits
     }
 }
 
 impl Row {
-    fn remaining(&self) -> u64 {
-        self.tokens.allowance(self.share).saturating_sub(self.consumed)
+    fn remaining_tokens(&self) -> u64 {
+        self.token_exchange
+            .allowance(self.share)
+            .saturating_sub(self.consumed_tokens)
     }
 }
 
 impl TransferModel {
     fn limit(&self) -> u64 {
-        self.shares.iter().sum()
+        self.initial_shares.iter().sum()
     }
 }
 
@@ -101,57 +103,54 @@ impl Model for TransferModel {
 
     fn init_states(&self) -> Vec<State> {
         let row = |share: &u64| {
-            let tokens = TokenExchange::new().with_rules(self.rules);
-            let received = vec![0; self.shares.len()];
+            let tokens = TokenExchange::new().with_safety_rules(self.rules);
+            let received = vec![0; self.initial_shares.len()];
             HashedCow::new(Row {
-                tokens,
-                received,
-                consumed: 0,
+                token_exchange: tokens,
+                received_by_grantor: received,
+                consumed_tokens: 0,
                 share: *share,
-                polls: 0,
+                poll_count: 0,
             })
         };
-        let rows = self.shares.iter().map(row).collect();
+        let rows = self.initial_shares.iter().map(row).collect();
         vec![State {
             rows,
-            requests: BTreeSet::new(),
-            grants: BTreeSet::new(),
+            sent_token_requests: BTreeSet::new(),
+            published_grants: BTreeSet::new(),
         }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         for (at, row) in state.rows.iter().enumerate() {
             for hits in self.request_costs.iter().copied() {
-                let able = row.remaining() >= hits;
+                let able = row.remaining_tokens() >= hits;
                 actions.push(if able {
-                    Action::Admit { at, hits }
+                    Action::Admit { replica: at, hits }
                 } else {
-                    Action::Wait { at, hits }
+                    Action::WaitForTokens { replica: at, hits }
                 });
             }
-            actions.push(Action::Wait { at, hits: 0 });
-            if row.polls < self.polls_max {
-                actions.push(Action::Poll { at });
+            actions.push(Action::WaitForTokens { replica: at, hits: 0 });
+            if row.poll_count < self.polls_max {
+                actions.push(Action::PollTokenRequests { replica: at });
             }
         }
+        actions.extend(state.sent_token_requests.iter().map(|(requester, grantor, ask)| {
+            Action::AnswerTokenRequest {
+                requester: *requester,
+                grantor: *grantor,
+                request: *ask,
+            }
+        }));
         actions.extend(
             state
-                .requests
+                .published_grants
                 .iter()
-                .map(|(requester, grantor, ask)| Action::Serve {
-                    requester: *requester,
-                    grantor: *grantor,
-                    ask: *ask,
-                }),
-        );
-        actions.extend(
-            state
-                .grants
-                .iter()
-                .map(|(grantor, recipient, cumulative)| Action::Receive {
+                .map(|(grantor, recipient, cumulative)| Action::ReceiveGrant {
                     grantor: *grantor,
                     recipient: *recipient,
-                    cumulative: *cumulative,
+                    cumulative_tokens: *cumulative,
                 }),
         );
     }
@@ -159,47 +158,53 @@ impl Model for TransferModel {
     fn next_state(&self, last: &State, action: Action) -> Option<State> {
         let mut state = last.clone();
         match action {
-            Action::Admit { at, hits } => state.rows[at].change(|row| row.consumed += hits),
-            Action::Wait { at, hits } => state.rows[at].change(|row| row.tokens.set_largest_waiter(hits)),
-            Action::Poll { at } => {
-                let peers = (0..self.shares.len())
+            Action::Admit { replica: at, hits } => state.rows[at].modify(|row| row.consumed_tokens += hits),
+            Action::WaitForTokens { replica: at, hits } => {
+                state.rows[at].modify(|row| row.token_exchange.set_largest_waiter(hits));
+            }
+            Action::PollTokenRequests { replica: at } => {
+                let peers = (0..self.initial_shares.len())
                     .filter(|peer| *peer != at)
                     .map(|peer| (peer, 1));
-                let requests = state.rows[at].change(|row| {
-                    row.polls += 1;
+                let requests = state.rows[at].modify(|row| {
+                    row.poll_count += 1;
                     // Far enough apart that what was lost is asked for again.
-                    let now = Duration::from_secs(row.polls as u64);
-                    row.tokens.poll_asks(now, row.remaining(), (1, 1), peers)
+                    let now = Duration::from_secs(row.poll_count as u64);
+                    row.token_exchange
+                        .poll_asks(now, row.remaining_tokens(), (1, 1), peers)
                 });
                 state
-                    .requests
+                    .sent_token_requests
                     .extend(requests.into_iter().map(|(grantor, ask)| (at, grantor, ask)));
             }
-            Action::Serve {
+            Action::AnswerTokenRequest {
                 requester,
                 grantor,
-                ask,
+                request: ask,
             } => {
-                let answer = state.rows[grantor].change(|row| {
-                    let allowance = row.tokens.allowance(row.share);
+                let answer = state.rows[grantor].modify(|row| {
+                    let allowance = row.token_exchange.allowance(row.share);
                     let mut purse = RowAccount {
                         allowance,
-                        consumed: &mut row.consumed,
+                        consumed_tokens: &mut row.consumed_tokens,
                     };
-                    row.tokens
+                    row.token_exchange
                         .handle_ask(requester, ask, requester > grantor, &mut purse)
                 });
-                state
-                    .grants
-                    .extend((answer.granted > 0).then_some((grantor, requester, answer.granted)));
+                state.published_grants.extend((answer.granted > 0).then_some((
+                    grantor,
+                    requester,
+                    answer.granted,
+                )));
             }
-            Action::Receive {
+            Action::ReceiveGrant {
                 grantor,
                 recipient,
-                cumulative,
+                cumulative_tokens: cumulative,
             } => {
-                state.rows[recipient]
-                    .change(|row| row.received[grantor] += row.tokens.handle_grant(grantor, cumulative));
+                state.rows[recipient].modify(|row| {
+                    row.received_by_grantor[grantor] += row.token_exchange.handle_grant(grantor, cumulative);
+                });
             }
         }
         (state != *last).then_some(state)
@@ -211,13 +216,15 @@ impl Model for TransferModel {
                 total_admitted(state) <= model.limit()
             }),
             Property::always(CONSERVATION_PROPERTY, |model: &Self, state: &State| {
-                let left: u64 = state.rows.iter().map(|row| row.remaining()).sum();
+                let left: u64 = state.rows.iter().map(|row| row.remaining_tokens()).sum();
                 total_admitted(state) + left + tokens_in_flight(state) == model.limit()
             }),
             Property::sometimes(
                 "one replica admits the whole limit",
                 |model: &Self, state: &State| {
-                    let whole = |row: &HashedCow<Row>| row.tokens.admitted(row.consumed) == model.limit();
+                    let whole = |row: &HashedCow<Row>| {
+                        row.token_exchange.admitted(row.consumed_tokens) == model.limit()
+                    };
                     state.rows.iter().any(whole)
                 },
             ),
@@ -229,22 +236,23 @@ fn total_admitted(state: &State) -> u64 {
     state
         .rows
         .iter()
-        .map(|row| row.tokens.admitted(row.consumed))
+        .map(|row| row.token_exchange.admitted(row.consumed_tokens))
         .sum()
 }
 
 /// Returns the tokens that were granted, but that their recipients have not received yet.
 fn tokens_in_flight(state: &State) -> u64 {
     let per_grantor = |(grantor, row): (usize, &HashedCow<Row>)| -> u64 {
-        let undelivered = |(recipient, hits): (usize, u64)| hits - state.rows[recipient].received[grantor];
-        row.tokens.granted().map(undelivered).sum()
+        let undelivered =
+            |(recipient, hits): (usize, u64)| hits - state.rows[recipient].received_by_grantor[grantor];
+        row.token_exchange.granted().map(undelivered).sum()
     };
     state.rows.iter().enumerate().map(per_grantor).sum()
 }
 
-fn transfers(shares: &[u64], hits: &[u64]) -> TransferModel {
+fn transfer_model(shares: &[u64], hits: &[u64]) -> TransferModel {
     TransferModel {
-        shares: shares.to_vec(),
+        initial_shares: shares.to_vec(),
         request_costs: hits.to_vec(),
         polls_max: 2,
         rules: SafetyRules::ALL,
@@ -253,10 +261,10 @@ fn transfers(shares: &[u64], hits: &[u64]) -> TransferModel {
 
 #[test]
 fn transfers_never_make_or_lose_a_right() {
-    assert_holds("two replicas", &transfers(&[2, 1], &[1]));
-    assert_holds("two replicas, two sizes", &transfers(&[2, 2], &[1, 3]));
-    assert_holds("three replicas", &transfers(&[1, 1, 1], &[1]));
-    assert_holds("three replicas, need of two", &transfers(&[1, 1, 0], &[2]));
+    assert_properties_hold("two replicas", &transfer_model(&[2, 1], &[1]));
+    assert_properties_hold("two replicas, two sizes", &transfer_model(&[2, 2], &[1, 3]));
+    assert_properties_hold("three replicas", &transfer_model(&[1, 1, 1], &[1]));
+    assert_properties_hold("three replicas, need of two", &transfer_model(&[1, 1, 0], &[2]));
 }
 
 #[test]
@@ -270,7 +278,7 @@ fn without_the_deduction_a_right_is_spent_by_giver_and_taker() {
         SAFETY_PROPERTY,
         TransferModel {
             rules,
-            ..transfers(&[2, 1], &[1])
+            ..transfer_model(&[2, 1], &[1])
         },
     );
 }

@@ -14,11 +14,11 @@ impl Roster {
         self.latest_time = self.latest_time.max(now);
     }
 
-    pub(super) fn update(&mut self, now: UnixMillis, change: impl FnOnce(&mut Self)) {
+    pub(super) fn update_local_record(&mut self, now: UnixMillis, change: impl FnOnce(&mut Self)) {
         self.advance_clock(now);
         let before = self.local_record.clone();
         change(self);
-        self.retire_superseded();
+        self.retire_older_incarnations();
         if self.local_record != before {
             self.local_record.version += 1;
         }
@@ -28,7 +28,7 @@ impl Roster {
         self.local_record.members.contains_key(replica) || self.local_record.departed.contains_key(replica)
     }
 
-    pub(super) fn add(&mut self, replica: &ReplicaId) {
+    pub(super) fn add_member(&mut self, replica: &ReplicaId) {
         if self.is_known(replica) {
             return;
         }
@@ -50,9 +50,10 @@ impl Roster {
         }
         if let Some(known) = self.local_record.departed.get_mut(replica) {
             *known = until.max(*known);
-        } else if self.local_record.departed.len() < RosterRecord::ENTRIES_MAX || self.evict_departed() {
+        } else if self.local_record.departed.len() < RosterRecord::ENTRIES_MAX || self.evict_oldest_departed()
+        {
             self.local_record.members.remove(replica);
-            self.dead.remove(replica);
+            self.dead_members.remove(replica);
             self.local_record.departed.insert(replica.clone(), until);
             self.full &= self.local_record.members.len() >= RosterRecord::ENTRIES_MAX;
         }
@@ -72,7 +73,7 @@ impl Roster {
 
     /// Retires the older incarnations of each node. They had stopped when the newest one started, which by any member's clock
     /// is at most the maximum skew after its own start time.
-    fn retire_superseded(&mut self) {
+    fn retire_older_incarnations(&mut self) {
         let known = || {
             let record = &self.local_record;
             record.members.keys().chain(record.departed.keys())
@@ -82,7 +83,7 @@ impl Roster {
             let generation = newest.entry(&replica.node).or_insert(replica.generation);
             *generation = replica.generation.max(*generation);
         }
-        let skew = if self.rules.get().wait_for_skew {
+        let skew = if self.rules.get().wait_skew_after_boot {
             self.config.skew
         } else {
             Duration::ZERO
@@ -104,7 +105,7 @@ impl Roster {
         }
     }
 
-    pub(super) fn forget_departed(&mut self) {
+    pub(super) fn prune_expired_departures(&mut self) {
         let earliest = self.first_undecided_window();
         let is_over = |until: &UnixMillis| until.plus(DEPARTED_RETENTION) < earliest;
         let departures = self.local_record.departed.iter();
@@ -113,7 +114,7 @@ impl Roster {
             .map(|(replica, _)| replica.clone())
             .collect();
         let clock = self.latest_time;
-        self.update(clock, |roster| {
+        self.update_local_record(clock, |roster| {
             forgotten
                 .iter()
                 .for_each(|replica| roster.remove_departed(replica));
@@ -122,7 +123,7 @@ impl Roster {
 
     /// Evicts the earliest departed replica that no window still needs, and returns whether there was one. Otherwise a node in
     /// a restart loop would fill the list within [`DEPARTED_RETENTION`], and its incarnations would stay members.
-    fn evict_departed(&mut self) -> bool {
+    fn evict_oldest_departed(&mut self) -> bool {
         let earliest = self.first_undecided_window();
         let departed = self.local_record.departed.iter();
         let free =
@@ -140,8 +141,8 @@ impl Roster {
 
     /// Returns the start of the earliest open window whose membership is not decided, or the current time.
     fn first_undecided_window(&self) -> UnixMillis {
-        let open_starts = self.open_windows.iter();
-        let undecided = open_starts.filter(|start| !self.decided.contains_key(start));
+        let open_starts = self.undecided_window_starts.iter();
+        let undecided = open_starts.filter(|start| !self.decided_memberships.contains_key(start));
         let earliest = undecided.min().copied();
         earliest.unwrap_or(self.latest_time).min(self.latest_time)
     }

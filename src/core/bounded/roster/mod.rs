@@ -27,7 +27,7 @@ use crate::replica::{Generation, NodeId, ReplicaId};
 const DEPARTED_RETENTION: Duration = Duration::from_secs(20 * 60);
 
 /// The maximum number of window starts tracked at once. Each period needs only a few, and there are few periods.
-const WINDOW_STARTS_MAX: usize = 1024;
+const TRACKED_WINDOW_STARTS_MAX: usize = 1024;
 
 /// The operator's settings for the roster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -58,10 +58,10 @@ pub struct Roster {
     /// The newest record received from each other replica.
     peer_records: BTreeMap<ReplicaId, RosterRecord>,
     /// The members that the failure detector considers dead, and since when.
-    dead: BTreeMap<ReplicaId, UnixMillis>,
-    decided: BTreeMap<UnixMillis, Arc<Membership>>,
+    dead_members: BTreeMap<ReplicaId, UnixMillis>,
+    decided_memberships: BTreeMap<UnixMillis, Arc<Membership>>,
     /// The window starts up to `pruned_at` that can still be decided. All later starts can be, too.
-    open_windows: BTreeSet<UnixMillis>,
+    undecided_window_starts: BTreeSet<UnixMillis>,
     pruned_at: UnixMillis,
     /// The latest wall-clock time seen. It never decreases, so a member added after a decision is never dated before it.
     latest_time: UnixMillis,
@@ -110,9 +110,9 @@ impl Roster {
             config,
             local_record: local,
             peer_records: BTreeMap::new(),
-            dead: BTreeMap::new(),
-            decided: BTreeMap::new(),
-            open_windows: BTreeSet::new(),
+            dead_members: BTreeMap::new(),
+            decided_memberships: BTreeMap::new(),
+            undecided_window_starts: BTreeSet::new(),
             pruned_at: UnixMillis(0),
             latest_time: boot,
             stop_reason: None,
@@ -135,14 +135,14 @@ impl Roster {
     /// Adds `peer`, which membership has discovered, unless it is already known.
     pub fn handle_peer(&mut self, peer: &ReplicaId, now: UnixMillis) {
         if !self.is_known(peer) {
-            self.update(now, |roster| roster.add(peer));
+            self.update_local_record(now, |roster| roster.add_member(peer));
         }
     }
 
     /// Marks `peer` as departed after it announced its shutdown without a roster record that says so. It counts no more hits.
     pub fn handle_goodbye(&mut self, peer: &ReplicaId, now: UnixMillis) {
         if *peer != self.me && self.local_record.members.contains_key(peer) {
-            self.update(now, |roster| roster.mark_departed_now(peer));
+            self.update_local_record(now, |roster| roster.mark_departed_now(peer));
         }
     }
 
@@ -153,16 +153,16 @@ impl Roster {
         if *owner == self.me || record.version <= held {
             return;
         }
-        self.update(now, |roster| {
+        self.update_local_record(now, |roster| {
             for (replica, until) in &record.departed {
                 roster.mark_departed(replica, *until);
             }
             if let Some(at) = record.leaving_at {
                 roster.mark_departed(owner, at);
             }
-            roster.add(owner);
+            roster.add_member(owner);
             for member in record.members.keys() {
-                roster.add(member);
+                roster.add_member(member);
             }
             if roster.is_known(owner) {
                 roster.peer_records.insert(owner.clone(), record.clone());
@@ -174,16 +174,16 @@ impl Roster {
     pub fn handle_liveness(&mut self, peer: &ReplicaId, alive: bool, now: UnixMillis) {
         self.advance_clock(now);
         if alive {
-            self.dead.remove(peer);
+            self.dead_members.remove(peer);
         } else if self.local_record.members.contains_key(peer) {
-            self.dead.entry(peer.clone()).or_insert(self.latest_time);
+            self.dead_members.entry(peer.clone()).or_insert(self.latest_time);
         }
     }
 
     /// Sets the last addresses of the dead members, which are published for nodes that join later.
     pub fn handle_addresses(&mut self, addresses: BTreeMap<ReplicaId, SocketAddr>, now: UnixMillis) {
         if addresses != self.local_record.addresses {
-            self.update(now, |roster| roster.local_record.addresses = addresses);
+            self.update_local_record(now, |roster| roster.local_record.addresses = addresses);
         }
     }
 
@@ -194,10 +194,10 @@ impl Roster {
             return;
         };
         let expired = |since: &UnixMillis| since.plus(timeout) <= self.latest_time;
-        let gone = self.dead.iter().filter(|(_, since)| expired(since));
+        let gone = self.dead_members.iter().filter(|(_, since)| expired(since));
         let gone: Vec<_> = gone.map(|(id, _)| id.clone()).collect();
         if !gone.is_empty() {
-            self.update(now, |roster| {
+            self.update_local_record(now, |roster| {
                 gone.iter().for_each(|replica| roster.mark_departed_now(replica));
             });
         }
@@ -210,12 +210,12 @@ impl Roster {
     /// The reason why there is no share: [`NoShareReason`].
     pub fn take(&mut self, start: UnixMillis, now: UnixMillis) -> Result<Arc<Membership>, NoShareReason> {
         self.advance_clock(now);
-        if let Some(decided) = self.decided.get(&start) {
+        if let Some(decided) = self.decided_memberships.get(&start) {
             return Ok(Arc::clone(decided));
         }
-        self.check_window_open(start)?;
+        self.check_window_decidable(start)?;
         let members = self.members_at(start);
-        let booted_before = self.check_boot_time(start);
+        let booted_before = self.check_booted_before_window(start);
         if !self.can_start_alone(&members) {
             booted_before.clone()?;
         }
@@ -225,18 +225,18 @@ impl Roster {
         let membership = Membership::try_new(start, &self.me, ids);
         let membership = membership.expect("a replica is always a member of its own roster");
         let membership = Arc::new(if booted_before.is_err() {
-            membership.resumed()
+            membership.into_joined_mid_window()
         } else {
             membership
         });
-        self.decided.insert(start, Arc::clone(&membership));
-        self.update(now, |roster| roster.local_record.active = true);
+        self.decided_memberships.insert(start, Arc::clone(&membership));
+        self.update_local_record(now, |roster| roster.local_record.active = true);
         Ok(membership)
     }
 
     /// Stops taking shares, and announces the departure in the record.
     pub fn leave(&mut self, now: UnixMillis) {
-        self.update(now, |roster| roster.stop_taking_shares(StopReason::Leaving));
+        self.update_local_record(now, |roster| roster.stop_taking_shares(StopReason::Leaving));
     }
 
     /// Removes `node`. The operator must ensure that its process has stopped permanently. If it has several incarnations, the
@@ -248,10 +248,10 @@ impl Roster {
         let generations: Vec<_> = member_ids.filter(of_node).cloned().collect();
         let newest = generations
             .last()
-            .filter(|newest| generations.len() > 1 && !self.dead.contains_key(*newest));
+            .filter(|newest| generations.len() > 1 && !self.dead_members.contains_key(*newest));
         let gone = generations.iter().filter(|id| Some(*id) != newest);
         let gone: Vec<_> = gone.cloned().collect();
-        self.update(now, |roster| {
+        self.update_local_record(now, |roster| {
             gone.iter().for_each(|replica| roster.mark_departed_now(replica));
         });
         let has_departed = |replica: &ReplicaId| self.local_record.departed.contains_key(replica);
@@ -262,26 +262,28 @@ impl Roster {
     /// that can still be decided. A dropped window cannot be reopened.
     pub fn retain(&mut self, open: &[UnixMillis], now: UnixMillis) {
         let is_open = |start: &&UnixMillis| {
-            **start > self.pruned_at || self.open_windows.contains(start) || self.decided.contains_key(start)
+            **start > self.pruned_at
+                || self.undecided_window_starts.contains(start)
+                || self.decided_memberships.contains_key(start)
         };
         let open = open.iter().filter(is_open);
-        let open: BTreeSet<UnixMillis> = open.take(WINDOW_STARTS_MAX).copied().collect();
+        let open: BTreeSet<UnixMillis> = open.take(TRACKED_WINDOW_STARTS_MAX).copied().collect();
         self.advance_clock(now);
-        self.decided
+        self.decided_memberships
             .retain(|start, _| open.contains(start) || *start > self.latest_time);
-        self.open_windows = open;
+        self.undecided_window_starts = open;
         self.pruned_at = self.latest_time;
-        self.forget_departed();
+        self.prune_expired_departures();
     }
 
     /// Returns the members that the failure detector considers dead.
     pub fn dead(&self) -> impl Iterator<Item = &ReplicaId> {
-        self.dead.keys()
+        self.dead_members.keys()
     }
 
     /// Returns the memberships under which this replica has taken shares, ordered by window start.
     pub fn decided(&self) -> impl Iterator<Item = &Arc<Membership>> {
-        self.decided.values()
+        self.decided_memberships.values()
     }
 
     /// Returns the status of all members, including the departed ones that are still retained.
@@ -296,7 +298,7 @@ impl Roster {
                 replica: id.clone(),
                 from,
                 departed_until,
-                dead_since: self.dead.get(id).copied(),
+                dead_since: self.dead_members.get(id).copied(),
                 lists_me: *id == self.me || record.is_some_and(|r| r.members.contains_key(&self.me)),
                 active: if *id == self.me {
                     self.local_record.active
@@ -308,7 +310,7 @@ impl Roster {
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
+    pub(super) fn with_safety_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
         self.rules = rules.into();
         self
     }
@@ -327,7 +329,7 @@ impl Roster {
     }
 
     #[cfg(test)]
-    pub(super) fn received_version(&self, owner: &ReplicaId) -> u64 {
+    pub(super) fn received_record_version(&self, owner: &ReplicaId) -> u64 {
         self.peer_records.get(owner).map_or(0, |record| record.version)
     }
 }

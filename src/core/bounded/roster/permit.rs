@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::{Roster, StopReason, WINDOW_STARTS_MAX, boot_time};
+use super::{Roster, StopReason, TRACKED_WINDOW_STARTS_MAX, boot_time};
 use crate::bounded::ineligibility::NoShareReason;
 use crate::replica::ReplicaId;
 
 /// The checks, in the order in which their errors are reported.
 impl Roster {
-    pub(super) fn check_window_open(&self, start: UnixMillis) -> Result<(), NoShareReason> {
-        match self.stop_reason.filter(|_| self.rules.get().stop_on_leave) {
+    pub(super) fn check_window_decidable(&self, start: UnixMillis) -> Result<(), NoShareReason> {
+        match self.stop_reason.filter(|_| self.rules.get().stop_shares_on_leave) {
             Some(StopReason::Leaving) => return Err(NoShareReason::Leaving),
             Some(StopReason::Superseded) => return Err(NoShareReason::Superseded),
             Some(StopReason::Forgotten) => return Err(NoShareReason::Forgotten),
@@ -21,8 +21,8 @@ impl Roster {
         if start > self.latest_time {
             return Err(NoShareReason::NotStarted);
         }
-        let is_dropped = start <= self.pruned_at && !self.open_windows.contains(&start);
-        if is_dropped || self.decided.len() >= WINDOW_STARTS_MAX {
+        let is_dropped = start <= self.pruned_at && !self.undecided_window_starts.contains(&start);
+        if is_dropped || self.decided_memberships.len() >= TRACKED_WINDOW_STARTS_MAX {
             return Err(NoShareReason::TooLate);
         }
         if self.full {
@@ -34,8 +34,8 @@ impl Roster {
 
     /// Checks that the window starts after this replica's start time plus the maximum skew. Any replica that spent tokens
     /// before this one started did so in earlier windows.
-    pub(super) fn check_boot_time(&self, start: UnixMillis) -> Result<(), NoShareReason> {
-        let skew = if self.rules.get().wait_for_skew {
+    pub(super) fn check_booted_before_window(&self, start: UnixMillis) -> Result<(), NoShareReason> {
+        let skew = if self.rules.get().wait_skew_after_boot {
             self.config.skew
         } else {
             Duration::ZERO
@@ -56,7 +56,7 @@ impl Roster {
         start: UnixMillis,
     ) -> Result<(), NoShareReason> {
         for member in members.iter().copied().filter(|member| **member != self.me) {
-            let since = self.dead.get(member).copied();
+            let since = self.dead_members.get(member).copied();
             let Some(record) = self.peer_records.get(member) else {
                 return Err(NoShareReason::Missing {
                     member: member.clone(),
@@ -70,7 +70,7 @@ impl Roster {
                         since,
                     });
                 }
-                Some(from) if *from >= start && self.rules.get().listed_before_window => {
+                Some(from) if *from >= start && self.rules.get().require_listing_before_window => {
                     return Err(NoShareReason::ListedLate {
                         member: member.clone(),
                         from: *from,
@@ -86,7 +86,7 @@ impl Roster {
     /// wait for the discovery period.
     pub(super) fn check_min_roster(&self, members: &[&ReplicaId]) -> Result<(), NoShareReason> {
         let active = |member: &&ReplicaId| self.peer_records.get(*member).is_some_and(|record| record.active);
-        if self.local_record.active || members.iter().any(active) || !self.rules.get().min_roster {
+        if self.local_record.active || members.iter().any(active) || !self.rules.get().require_min_roster {
             return Ok(());
         }
         let member_nodes = members.iter().map(|member| &member.node);

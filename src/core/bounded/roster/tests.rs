@@ -14,7 +14,7 @@ fn replica(node: &str, boot: u64) -> ReplicaId {
     }
 }
 
-fn config(min_roster: usize) -> RosterConfig {
+fn roster_config(min_roster: usize) -> RosterConfig {
     RosterConfig {
         skew: Duration::from_millis(CLOCK_SKEW_MS),
         min_roster,
@@ -25,15 +25,15 @@ fn config(min_roster: usize) -> RosterConfig {
     }
 }
 
-fn at(millis: u64) -> UnixMillis {
+fn unix_millis(millis: u64) -> UnixMillis {
     UnixMillis(millis)
 }
 
 /// Exchanges the newest records of two rosters.
-fn exchange(a: &mut Roster, b: &mut Roster, ids: (&ReplicaId, &ReplicaId), now: u64) {
+fn exchange_records(a: &mut Roster, b: &mut Roster, ids: (&ReplicaId, &ReplicaId), now: u64) {
     for _ in 0..2 {
-        a.handle_record(ids.1, &b.record().clone(), at(now));
-        b.handle_record(ids.0, &a.record().clone(), at(now));
+        a.handle_record(ids.1, &b.record().clone(), unix_millis(now));
+        b.handle_record(ids.0, &a.record().clone(), unix_millis(now));
     }
 }
 
@@ -41,52 +41,63 @@ fn exchange(a: &mut Roster, b: &mut Roster, ids: (&ReplicaId, &ReplicaId), now: 
 fn two_nodes_that_list_each_other_before_a_window_share_it() {
     let (ia, ib) = (replica("a", 10), replica("b", 20));
     let (mut a, mut b) = (
-        Roster::new(ia.clone(), config(2)),
-        Roster::new(ib.clone(), config(2)),
+        Roster::new(ia.clone(), roster_config(2)),
+        Roster::new(ib.clone(), roster_config(2)),
     );
     assert_eq!(
-        a.take(at(1000), at(1000)),
+        a.take(unix_millis(1000), unix_millis(1000)),
         Err(NoShareReason::Gathering {
             present: 1,
             needed: 2
         })
     );
-    exchange(&mut a, &mut b, (&ia, &ib), 1500);
+    exchange_records(&mut a, &mut b, (&ia, &ib), 1500);
     assert_eq!(
-        a.take(at(1500), at(1500)),
+        a.take(unix_millis(1500), unix_millis(1500)),
         Err(NoShareReason::ListedLate {
             member: ib.clone(),
-            from: at(1500)
+            from: unix_millis(1500)
         })
     );
-    assert_eq!(a.take(at(1600), at(1599)), Err(NoShareReason::NotStarted));
-    assert_eq!(a.take(at(1600), at(1600)).unwrap().divisor(), 2);
-    assert_eq!(b.take(at(1600), at(1700)).unwrap().divisor(), 2);
+    assert_eq!(
+        a.take(unix_millis(1600), unix_millis(1599)),
+        Err(NoShareReason::NotStarted)
+    );
+    assert_eq!(a.take(unix_millis(1600), unix_millis(1600)).unwrap().divisor(), 2);
+    assert_eq!(b.take(unix_millis(1600), unix_millis(1700)).unwrap().divisor(), 2);
 }
 
 #[test]
 fn a_share_is_fixed_once_taken_and_gone_for_good_once_let_go() {
     let ia = replica("a", 10);
-    let mut a = Roster::new(ia.clone(), config(1));
+    let mut a = Roster::new(ia.clone(), roster_config(1));
     assert_eq!(
-        a.take(at(110), at(500)),
-        Err(NoShareReason::BootSkew { after: at(110) })
+        a.take(unix_millis(110), unix_millis(500)),
+        Err(NoShareReason::BootSkew {
+            after: unix_millis(110)
+        })
     );
-    let first = a.take(at(111), at(500)).unwrap();
-    a.handle_peer(&replica("b", 20), at(600));
-    assert_eq!(a.take(at(111), at(700)).unwrap(), first);
+    let first = a.take(unix_millis(111), unix_millis(500)).unwrap();
+    a.handle_peer(&replica("b", 20), unix_millis(600));
+    assert_eq!(a.take(unix_millis(111), unix_millis(700)).unwrap(), first);
     let since = None;
     assert_eq!(
-        a.take(at(112), at(700)),
+        a.take(unix_millis(112), unix_millis(700)),
         Err(NoShareReason::Missing {
             member: replica("b", 20),
             since
         })
     );
-    a.retain(&[at(112)], at(800));
-    assert_eq!(a.take(at(111), at(900)), Err(NoShareReason::TooLate));
-    a.retain(&[at(111), at(112)], at(900));
-    assert_eq!(a.take(at(111), at(900)), Err(NoShareReason::TooLate));
+    a.retain(&[unix_millis(112)], unix_millis(800));
+    assert_eq!(
+        a.take(unix_millis(111), unix_millis(900)),
+        Err(NoShareReason::TooLate)
+    );
+    a.retain(&[unix_millis(111), unix_millis(112)], unix_millis(900));
+    assert_eq!(
+        a.take(unix_millis(111), unix_millis(900)),
+        Err(NoShareReason::TooLate)
+    );
     assert_eq!(a.decided().count(), 0);
 }
 
@@ -94,22 +105,26 @@ fn a_share_is_fixed_once_taken_and_gone_for_good_once_let_go() {
 fn a_lone_founder_uses_the_window_in_progress_only_when_allowed_and_alone() {
     let lax = RosterConfig {
         strict_start: false,
-        ..config(1)
+        ..roster_config(1)
     };
     let mut a = Roster::new(replica("a", 500), lax.clone());
-    assert_eq!(a.take(at(1), at(500)).unwrap().divisor(), 1);
+    assert_eq!(a.take(unix_millis(1), unix_millis(500)).unwrap().divisor(), 1);
     let mut with_peer = Roster::new(replica("a", 500), lax);
-    with_peer.handle_peer(&replica("b", 20), at(500));
+    with_peer.handle_peer(&replica("b", 20), unix_millis(500));
     assert_eq!(
-        with_peer.take(at(1), at(500)),
-        Err(NoShareReason::BootSkew { after: at(600) })
+        with_peer.take(unix_millis(1), unix_millis(500)),
+        Err(NoShareReason::BootSkew {
+            after: unix_millis(600)
+        })
     );
-    let mut strict = Roster::new(replica("a", 500), config(1));
+    let mut strict = Roster::new(replica("a", 500), roster_config(1));
     assert_eq!(
-        strict.take(at(600), at(600)),
-        Err(NoShareReason::BootSkew { after: at(600) })
+        strict.take(unix_millis(600), unix_millis(600)),
+        Err(NoShareReason::BootSkew {
+            after: unix_millis(600)
+        })
     );
-    assert!(strict.take(at(601), at(601)).is_ok());
+    assert!(strict.take(unix_millis(601), unix_millis(601)).is_ok());
 }
 
 #[test]
@@ -117,135 +132,148 @@ fn a_founder_of_one_listens_first_and_whoever_is_heard_meanwhile_ends_it() {
     let lax = RosterConfig {
         strict_start: false,
         listen: Duration::from_millis(300),
-        ..config(1)
+        ..roster_config(1)
     };
     let boot = |config: &RosterConfig| Roster::new(replica("a", 500), config.clone());
-    let listening = Err(NoShareReason::Listening { until: at(800) });
+    let listening = Err(NoShareReason::Listening {
+        until: unix_millis(800),
+    });
     let mut a = boot(&lax);
-    assert_eq!(a.take(at(1), at(799)), listening);
+    assert_eq!(a.take(unix_millis(1), unix_millis(799)), listening);
     // Nor does it take the whole of a window that starts meanwhile: its former life's peers may share that.
-    assert_eq!(a.take(at(601), at(799)), listening);
-    assert_eq!(a.take(at(1), at(800)).unwrap().divisor(), 1);
+    assert_eq!(a.take(unix_millis(601), unix_millis(799)), listening);
+    assert_eq!(a.take(unix_millis(1), unix_millis(800)).unwrap().divisor(), 1);
     let mut found_again = boot(&lax);
-    assert_eq!(found_again.take(at(1), at(700)), listening);
-    found_again.handle_peer(&replica("b", 20), at(700));
-    let late = Err(NoShareReason::BootSkew { after: at(600) });
-    assert_eq!(found_again.take(at(1), at(900)), late);
+    assert_eq!(found_again.take(unix_millis(1), unix_millis(700)), listening);
+    found_again.handle_peer(&replica("b", 20), unix_millis(700));
+    let late = Err(NoShareReason::BootSkew {
+        after: unix_millis(600),
+    });
+    assert_eq!(found_again.take(unix_millis(1), unix_millis(900)), late);
 }
 
 #[test]
 fn whoever_left_is_counted_in_windows_that_started_by_then_and_not_after() {
     let (ia, ib) = (replica("a", 10), replica("b", 20));
     let (mut a, mut b) = (
-        Roster::new(ia.clone(), config(2)),
-        Roster::new(ib.clone(), config(2)),
+        Roster::new(ia.clone(), roster_config(2)),
+        Roster::new(ib.clone(), roster_config(2)),
     );
-    exchange(&mut a, &mut b, (&ia, &ib), 200);
-    b.leave(at(1000));
-    assert_eq!(b.take(at(300), at(1000)), Err(NoShareReason::Leaving));
-    a.handle_record(&ib, b.record(), at(1000));
-    assert_eq!(a.take(at(1000), at(1000)).unwrap().divisor(), 2);
-    assert_eq!(a.take(at(1001), at(1001)).unwrap().divisor(), 1);
+    exchange_records(&mut a, &mut b, (&ia, &ib), 200);
+    b.leave(unix_millis(1000));
+    assert_eq!(
+        b.take(unix_millis(300), unix_millis(1000)),
+        Err(NoShareReason::Leaving)
+    );
+    a.handle_record(&ib, b.record(), unix_millis(1000));
+    assert_eq!(a.take(unix_millis(1000), unix_millis(1000)).unwrap().divisor(), 2);
+    assert_eq!(a.take(unix_millis(1001), unix_millis(1001)).unwrap().divisor(), 1);
 }
 
 #[test]
 fn a_restart_retires_the_former_generation_and_the_former_stops_itself() {
     let (ia, ib, ib2) = (replica("a", 10), replica("b", 20), replica("b", 1000));
-    let mut a = Roster::new(ia.clone(), config(1));
-    let mut b = Roster::new(ib.clone(), config(1));
-    let mut b2 = Roster::new(ib2.clone(), config(1));
-    exchange(&mut a, &mut b, (&ia, &ib), 200);
-    exchange(&mut a, &mut b2, (&ia, &ib2), 1000);
+    let mut a = Roster::new(ia.clone(), roster_config(1));
+    let mut b = Roster::new(ib.clone(), roster_config(1));
+    let mut b2 = Roster::new(ib2.clone(), roster_config(1));
+    exchange_records(&mut a, &mut b, (&ia, &ib), 200);
+    exchange_records(&mut a, &mut b2, (&ia, &ib2), 1000);
     let until = a.members().find(|m| m.replica == ib).unwrap().departed_until;
-    assert_eq!(until, Some(at(1000 + CLOCK_SKEW_MS)));
-    b.handle_record(&ia, a.record(), at(1000));
-    assert_eq!(b.take(at(1000), at(1000)), Err(NoShareReason::Superseded));
+    assert_eq!(until, Some(unix_millis(1000 + CLOCK_SKEW_MS)));
+    b.handle_record(&ia, a.record(), unix_millis(1000));
+    assert_eq!(
+        b.take(unix_millis(1000), unix_millis(1000)),
+        Err(NoShareReason::Superseded)
+    );
     assert!(b.record().leaving_at.is_some());
-    assert_eq!(a.take(at(1101), at(1101)).unwrap().divisor(), 2);
+    assert_eq!(a.take(unix_millis(1101), unix_millis(1101)).unwrap().divisor(), 2);
 }
 
 #[test]
 fn a_dead_member_blocks_joiners_until_it_is_forgotten() {
     let (ia, ib, ic) = (replica("a", 10), replica("b", 20), replica("c", 2000));
     let (mut a, mut b) = (
-        Roster::new(ia.clone(), config(2)),
-        Roster::new(ib.clone(), config(2)),
+        Roster::new(ia.clone(), roster_config(2)),
+        Roster::new(ib.clone(), roster_config(2)),
     );
-    exchange(&mut a, &mut b, (&ia, &ib), 200);
-    a.handle_liveness(&ib, false, at(1500));
-    let mut c = Roster::new(ic.clone(), config(2));
-    exchange(&mut a, &mut c, (&ia, &ic), 2000);
-    c.handle_liveness(&ib, false, at(2010));
-    let since = Some(at(2010));
+    exchange_records(&mut a, &mut b, (&ia, &ib), 200);
+    a.handle_liveness(&ib, false, unix_millis(1500));
+    let mut c = Roster::new(ic.clone(), roster_config(2));
+    exchange_records(&mut a, &mut c, (&ia, &ic), 2000);
+    c.handle_liveness(&ib, false, unix_millis(2010));
+    let since = Some(unix_millis(2010));
     assert_eq!(
-        c.take(at(3000), at(3000)),
+        c.take(unix_millis(3000), unix_millis(3000)),
         Err(NoShareReason::Missing {
             member: ib.clone(),
             since
         })
     );
     // The record that a holds of b does not list c: a keeps its share, and counts three.
-    assert_eq!(a.take(at(3000), at(3000)).unwrap().divisor(), 3);
-    assert_eq!(a.forget(&ib.node, at(3000)), vec![ib.clone()]);
-    exchange(&mut a, &mut c, (&ia, &ic), 3000);
-    assert_eq!(c.take(at(3200), at(3200)).unwrap().divisor(), 2);
+    assert_eq!(a.take(unix_millis(3000), unix_millis(3000)).unwrap().divisor(), 3);
+    assert_eq!(a.forget(&ib.node, unix_millis(3000)), vec![ib.clone()]);
+    exchange_records(&mut a, &mut c, (&ia, &ic), 3000);
+    assert_eq!(c.take(unix_millis(3200), unix_millis(3200)).unwrap().divisor(), 2);
     let patient = RosterConfig {
         forget_after: Some(Duration::from_millis(500)),
-        ..config(1)
+        ..roster_config(1)
     };
     let mut d = Roster::new(replica("d", 10), patient);
-    d.handle_peer(&ib, at(20));
-    d.handle_liveness(&ib, false, at(1000));
-    d.handle_tick(at(1499));
-    assert!(d.take(at(1400), at(1499)).is_err());
-    d.handle_tick(at(1500));
-    assert_eq!(d.take(at(1601), at(1601)).unwrap().divisor(), 1);
+    d.handle_peer(&ib, unix_millis(20));
+    d.handle_liveness(&ib, false, unix_millis(1000));
+    d.handle_tick(unix_millis(1499));
+    assert!(d.take(unix_millis(1400), unix_millis(1499)).is_err());
+    d.handle_tick(unix_millis(1500));
+    assert_eq!(d.take(unix_millis(1601), unix_millis(1601)).unwrap().divisor(), 1);
 }
 
 #[test]
 fn forgetting_a_node_spares_the_process_that_took_its_place() {
     let careful = RosterConfig {
         retire_on_restart: false,
-        ..config(1)
+        ..roster_config(1)
     };
     let mut a = Roster::new(replica("a", 10), careful);
     let (former, latter) = (replica("b", 20), replica("b", 900));
-    a.handle_peer(&former, at(100));
-    a.handle_peer(&latter, at(1000));
+    a.handle_peer(&former, unix_millis(100));
+    a.handle_peer(&latter, unix_millis(1000));
     assert_eq!(a.record().members.len(), 3);
-    assert_eq!(a.forget(&former.node, at(1000)), [former]);
-    assert_eq!(a.forget(&latter.node, at(1000)), [latter]);
-    assert_eq!(a.forget(&"a".parse().unwrap(), at(1000)), []);
+    assert_eq!(a.forget(&former.node, unix_millis(1000)), [former]);
+    assert_eq!(a.forget(&latter.node, unix_millis(1000)), [latter]);
+    assert_eq!(a.forget(&"a".parse().unwrap(), unix_millis(1000)), []);
 }
 
 #[test]
 fn old_and_repeated_records_change_nothing_and_versions_rise_only_with_change() {
     let (ia, ib) = (replica("a", 10), replica("b", 20));
     let (mut a, mut b) = (
-        Roster::new(ia.clone(), config(1)),
-        Roster::new(ib.clone(), config(1)),
+        Roster::new(ia.clone(), roster_config(1)),
+        Roster::new(ib.clone(), roster_config(1)),
     );
     let early = b.record().clone();
-    exchange(&mut a, &mut b, (&ia, &ib), 200);
+    exchange_records(&mut a, &mut b, (&ia, &ib), 200);
     let (held, version) = (a.clone(), a.record().version);
-    a.handle_record(&ib, &early, at(200));
-    a.handle_record(&ib, &b.record().clone(), at(200));
+    a.handle_record(&ib, &early, unix_millis(200));
+    a.handle_record(&ib, &b.record().clone(), unix_millis(200));
     assert_eq!(a, held);
-    a.handle_peer(&replica("c", 30), at(300));
+    a.handle_peer(&replica("c", 30), unix_millis(300));
     assert_eq!(a.record().version, version + 1);
 }
 
 #[test]
 fn a_roster_of_more_members_than_it_holds_takes_nothing_until_there_is_room() {
-    let mut a = Roster::new(replica("a", 10), config(1));
+    let mut a = Roster::new(replica("a", 10), roster_config(1));
     for n in 1..=RosterRecord::ENTRIES_MAX as u64 {
-        a.handle_peer(&replica(&format!("n{n}"), 20), at(200));
+        a.handle_peer(&replica(&format!("n{n}"), 20), unix_millis(200));
     }
     assert_eq!(a.record().members.len(), RosterRecord::ENTRIES_MAX);
-    assert_eq!(a.take(at(300), at(300)), Err(NoShareReason::Full));
-    a.forget(&"n1".parse().unwrap(), at(300));
+    assert_eq!(
+        a.take(unix_millis(300), unix_millis(300)),
+        Err(NoShareReason::Full)
+    );
+    a.forget(&"n1".parse().unwrap(), unix_millis(300));
     assert!(matches!(
-        a.take(at(300), at(300)),
+        a.take(unix_millis(300), unix_millis(300)),
         Err(NoShareReason::Missing { .. })
     ));
 }
@@ -254,37 +282,37 @@ fn a_roster_of_more_members_than_it_holds_takes_nothing_until_there_is_room() {
 fn the_departed_are_forgotten_once_no_window_needs_them() {
     let (ia, ib) = (replica("a", 10), replica("b", 20));
     let (mut a, mut b) = (
-        Roster::new(ia.clone(), config(1)),
-        Roster::new(ib.clone(), config(1)),
+        Roster::new(ia.clone(), roster_config(1)),
+        Roster::new(ib.clone(), roster_config(1)),
     );
-    exchange(&mut a, &mut b, (&ia, &ib), 200);
-    b.leave(at(1000));
-    a.handle_record(&ib, b.record(), at(1000));
+    exchange_records(&mut a, &mut b, (&ia, &ib), 200);
+    b.leave(unix_millis(1000));
+    a.handle_record(&ib, b.record(), unix_millis(1000));
     let hour = 60 * 60 * 1000;
-    a.retain(&[at(900)], at(1001 + hour));
+    a.retain(&[unix_millis(900)], unix_millis(1001 + hour));
     assert_eq!(a.members().count(), 2);
-    a.retain(&[], at(1001 + hour));
+    a.retain(&[], unix_millis(1001 + hour));
     assert_eq!(a.members().count(), 1);
 }
 
 #[test]
 fn a_node_that_restarts_all_the_time_is_one_member_until_a_long_window_needs_all_its_lives() {
-    let mut a = Roster::new(replica("a", 10), config(1));
+    let mut a = Roster::new(replica("a", 10), roster_config(1));
     let lives = 2 * RosterRecord::ENTRIES_MAX as u64;
     let life = |n: u64| replica("b", 1_000 * n);
     for n in 1..=lives {
-        a.handle_peer(&life(n), at(1_000 * n));
-        a.retain(&[at(1_000 * n)], at(1_000 * n));
+        a.handle_peer(&life(n), unix_millis(1_000 * n));
+        a.retain(&[unix_millis(1_000 * n)], unix_millis(1_000 * n));
     }
     assert_eq!(a.record().members.len(), 2);
     assert_eq!(a.record().departed.len(), RosterRecord::ENTRIES_MAX);
     // A window of an hour that is not decided yet began before all of those that are remembered.
-    let mut a = Roster::new(replica("a", 10), config(1));
-    a.retain(&[at(900)], at(900));
+    let mut a = Roster::new(replica("a", 10), roster_config(1));
+    a.retain(&[unix_millis(900)], unix_millis(900));
     for n in 1..=lives {
-        a.handle_peer(&life(n), at(1_000 * n));
+        a.handle_peer(&life(n), unix_millis(1_000 * n));
     }
     assert!(a.record().departed.contains_key(&life(1)));
     assert!(a.record().members.len() > 2);
-    assert_eq!(a.forget(&"b".parse().unwrap(), at(1_000 * lives)), []);
+    assert_eq!(a.forget(&"b".parse().unwrap(), unix_millis(1_000 * lives)), []);
 }

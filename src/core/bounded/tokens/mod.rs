@@ -25,7 +25,7 @@ pub(super) const EMPTY_PEER_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the total that a replica may consume in one row: its own and inherited shares, plus the grants to it and to the
 /// replicas that it succeeded, less what those replicas `consumed`.
-pub fn allowance(
+pub fn token_allowance(
     shares: u64,
     grants: impl IntoIterator<Item = u64>,
     consumed: impl IntoIterator<Item = u64>,
@@ -67,9 +67,9 @@ pub struct TokenReply {
 /// a peer: its index in the replication core.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TokenExchange<P> {
-    received: SmallVec<[(P, u64); 2]>,
-    granted: SmallVec<[(P, u64); 2]>,
-    requests: SmallVec<[(P, RequestState); OPEN_REQUESTS_MAX]>,
+    received_by_peer: SmallVec<[(P, u64); 2]>,
+    granted_by_peer: SmallVec<[(P, u64); 2]>,
+    open_requests: SmallVec<[(P, RequestState); OPEN_REQUESTS_MAX]>,
     max_waiting_cost: u64,
     safety_rules: ActiveSafetyRules,
 }
@@ -90,9 +90,9 @@ impl<P: Copy + Ord> TokenExchange<P> {
     #[must_use]
     pub fn new() -> Self {
         Self {
-            received: SmallVec::new(),
-            granted: SmallVec::new(),
-            requests: SmallVec::new(),
+            received_by_peer: SmallVec::new(),
+            granted_by_peer: SmallVec::new(),
+            open_requests: SmallVec::new(),
             max_waiting_cost: 0,
             safety_rules: ActiveSafetyRules::ALL,
         }
@@ -101,20 +101,20 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Returns the total that may be consumed: `share` plus all received grants.
     #[must_use]
     pub fn allowance(&self, share: u64) -> u64 {
-        self.received
+        self.received_by_peer
             .iter()
             .fold(share, |sum, (_, hits)| sum.saturating_add(*hits))
     }
 
     /// Returns the grants to publish with the row, as recipient and cumulative tokens. The amounts only increase.
     pub fn granted(&self) -> impl Iterator<Item = (P, u64)> {
-        self.granted.iter().copied().filter(|(_, hits)| *hits > 0)
+        self.granted_by_peer.iter().copied().filter(|(_, hits)| *hits > 0)
     }
 
     /// Returns the part of `consumed` that this replica admitted rather than granted to peers.
     #[must_use]
     pub fn admitted(&self, consumed: u64) -> u64 {
-        self.granted
+        self.granted_by_peer
             .iter()
             .fold(consumed, |rest, (_, hits)| rest.saturating_sub(*hits))
     }
@@ -122,7 +122,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Returns the tokens that this replica has granted to `recipient`.
     #[must_use]
     pub fn granted_to(&self, recipient: P) -> u64 {
-        let mut granted = self.granted.iter();
+        let mut granted = self.granted_by_peer.iter();
         granted
             .find(|(other, _)| *other == recipient)
             .map_or(0, |(_, hits)| *hits)
@@ -131,7 +131,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Records a retroactive grant of `hits` to `recipient`, which spent them before this replica held them. The caller must
     /// consume the same amount.
     pub fn grant_in_arrears(&mut self, recipient: P, hits: u64) {
-        let granted = entry_or_default(&mut self.granted, recipient);
+        let granted = entry_or_default(&mut self.granted_by_peer, recipient);
         *granted = granted.saturating_add(hits);
     }
 
@@ -149,11 +149,11 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Records that `grantor` has granted this replica `cumulative` tokens in total. Returns the increase of the allowance.
     /// Tolerates lost, duplicated and reordered updates.
     pub fn handle_grant(&mut self, grantor: P, cumulative: u64) -> u64 {
-        let known = entry_or_default(&mut self.received, grantor);
+        let known = entry_or_default(&mut self.received_by_peer, grantor);
         let gained = cumulative.saturating_sub(*known);
         *known += gained;
         if gained > 0 {
-            *entry_or_default(&mut self.requests, grantor) = RequestState::default();
+            *entry_or_default(&mut self.open_requests, grantor) = RequestState::default();
         }
         gained
     }
@@ -162,7 +162,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
     pub fn handle_answer(&mut self, grantor: P, reply: TokenReply, now: Duration) -> u64 {
         let gained = self.handle_grant(grantor, reply.granted);
         if reply.empty {
-            *entry_or_default(&mut self.requests, grantor) = RequestState {
+            *entry_or_default(&mut self.open_requests, grantor) = RequestState {
                 is_peer_out_of_tokens: true,
                 retry_at: Some(now.saturating_add(EMPTY_PEER_RETRY_DELAY)),
                 attempts: 0,
@@ -175,7 +175,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
 
     /// Stops treating `peer` as out of tokens, because it received a grant or a handoff, or was unreachable.
     pub fn handle_gain_of(&mut self, peer: P) {
-        let mut state = self.requests.iter_mut();
+        let mut state = self.open_requests.iter_mut();
         if let Some((_, state)) = state.find(|(other, state)| *other == peer && state.is_peer_out_of_tokens) {
             *state = RequestState::default();
         }
@@ -193,7 +193,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         let deduct = self.safety_rules.get().deduct_before_grant;
         let left = account.left();
         let offer = self.grantable_tokens(left, request.need, has_priority);
-        let granted = entry_or_default(&mut self.granted, requester);
+        let granted = entry_or_default(&mut self.granted_by_peer, requester);
         if request.held == *granted {
             let hits = offer.min(request.target.saturating_sub(request.held));
             *granted += if deduct { account.deduct(hits) } else { hits };
@@ -232,7 +232,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         if need == 0 && left >= low_water {
             return SmallVec::new();
         }
-        let states = self.requests.iter().map(|(_, state)| state);
+        let states = self.open_requests.iter().map(|(_, state)| state);
         let pending = states.filter(|state| !state.is_peer_out_of_tokens && state.retry_at > Some(now));
         let in_flight = pending.count();
         let mut richest: SmallVec<[(u64, P); 16]> = peers
@@ -252,7 +252,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// again.
     #[must_use]
     pub fn poll_timeout(&self, now: Duration) -> Option<Duration> {
-        let retries = self.requests.iter().filter_map(|(_, state)| state.retry_at);
+        let retries = self.open_requests.iter().filter_map(|(_, state)| state.retry_at);
         retries.filter(|at| *at > now).min()
     }
 
@@ -260,7 +260,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// then be denied at once.
     pub fn is_exhausted(&self, live: impl IntoIterator<Item = P>) -> bool {
         let empty = |peer: P| {
-            self.requests
+            self.open_requests
                 .iter()
                 .any(|(other, state)| *other == peer && state.is_peer_out_of_tokens)
         };
@@ -268,13 +268,13 @@ impl<P: Copy + Ord> TokenExchange<P> {
     }
 
     fn may_request(&self, peer: P, now: Duration) -> bool {
-        let state = self.requests.iter().find(|(other, _)| *other == peer);
+        let state = self.open_requests.iter().find(|(other, _)| *other == peer);
         let state = state.map(|(_, state)| state);
         state.is_none_or(|state| state.retry_at <= Some(now))
     }
 
     fn new_request(&mut self, peer: P, now: Duration, need: u64, batch: u64) -> TokenRequest {
-        let state = entry_or_default(&mut self.requests, peer);
+        let state = entry_or_default(&mut self.open_requests, peer);
         // A peer without tokens is unlikely to have gained any, and no request waits for its reply.
         let timeout = if state.is_peer_out_of_tokens {
             EMPTY_PEER_RETRY_DELAY
@@ -285,7 +285,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         };
         state.retry_at = Some(now.saturating_add(timeout));
         state.attempts = state.attempts.saturating_add(1);
-        let held = *entry_or_default(&mut self.received, peer);
+        let held = *entry_or_default(&mut self.received_by_peer, peer);
         TokenRequest {
             held,
             target: held.saturating_add(need.max(batch).max(1)),
@@ -294,7 +294,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
+    pub(super) fn with_safety_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
         self.safety_rules = rules.into();
         self
     }

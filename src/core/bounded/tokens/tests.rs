@@ -6,16 +6,16 @@ use crate::bounded::*;
 /// An account with a fixed allowance.
 struct FixedAccount {
     allowance: u64,
-    consumed: u64,
+    consumed_tokens: u64,
 }
 
 impl TokenAccount for FixedAccount {
     fn left(&self) -> u64 {
-        self.allowance - self.consumed
+        self.allowance - self.consumed_tokens
     }
     fn deduct(&mut self, hits: u64) -> u64 {
         let hits = hits.min(self.left());
-        self.consumed += hits;
+        self.consumed_tokens += hits;
         hits
     }
 }
@@ -23,7 +23,7 @@ impl TokenAccount for FixedAccount {
 fn fixed_account(allowance: u64) -> FixedAccount {
     FixedAccount {
         allowance,
-        consumed: 0,
+        consumed_tokens: 0,
     }
 }
 
@@ -57,7 +57,10 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
             "left {left}, need {need}"
         );
         assert_eq!(
-            (account.consumed, exchange.admitted(account.consumed)),
+            (
+                account.consumed_tokens,
+                exchange.admitted(account.consumed_tokens)
+            ),
             (given, 0)
         );
     }
@@ -104,7 +107,7 @@ fn a_repeated_or_replayed_ask_moves_nothing_twice() {
             .granted,
         6
     );
-    assert_eq!(account.consumed, 6);
+    assert_eq!(account.consumed_tokens, 6);
 }
 
 #[test]
@@ -143,7 +146,7 @@ fn of_two_that_lack_rights_the_lower_yields_all_and_the_higher_nothing() {
 }
 
 /// Serves a waiting request of `hits` if the account has enough tokens.
-fn serve(exchange: &mut TokenExchange<u8>, account: &mut FixedAccount, hits: u64) -> bool {
+fn try_admit_waiter(exchange: &mut TokenExchange<u8>, account: &mut FixedAccount, hits: u64) -> bool {
     let served = account.left() >= hits;
     if served {
         account.deduct(hits);
@@ -162,8 +165,8 @@ fn of_two_needs_that_only_one_can_have_one_is_served_and_the_other_denied_for_ce
         let mut served = [false; 2];
         for round in 1..=3 {
             // Both ask before either hears an answer, which is when halves would go back and forth.
-            served[0] |= !served[0] && serve(&mut a, &mut pa, 4);
-            served[1] |= !served[1] && serve(&mut b, &mut pb, 4);
+            served[0] |= !served[0] && try_admit_waiter(&mut a, &mut pa, 4);
+            served[1] |= !served[1] && try_admit_waiter(&mut b, &mut pb, 4);
             let of_a = a.poll_asks(NOW * (round * 100), pa.left(), (0, 1), [(1, 5)]);
             let of_b = b.poll_asks(NOW * (round * 100), pb.left(), (0, 1), [(0, 5)]);
             let to_a = of_a

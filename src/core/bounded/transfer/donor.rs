@@ -4,7 +4,7 @@ use smallvec::SmallVec;
 use weir_rules::Now;
 
 use super::account::RowAccount;
-use crate::bounded::priority;
+use crate::bounded::token_contention_priority;
 use crate::bounded::tokens::{TokenReply, TokenRequest};
 use crate::bounded::transfer::{KnownState, TokenTransfers, zero_grant};
 use crate::gossip::codec::TransferKind;
@@ -33,7 +33,7 @@ impl TokenTransfers {
         let may_grow = self.holdings.is_share_pending(view.key.window.start, now);
         let empty = reply.empty && (self.is_leaving || !may_grow);
         if let Some(transfers) = self.rows.get_mut(&row) {
-            transfers.record_reply(requester.hash(), empty);
+            transfers.record_sent_reply(requester.id_hash(), empty);
         }
         TokenReply { empty, ..reply }
     }
@@ -50,31 +50,35 @@ impl TokenTransfers {
             return zero_grant(true);
         }
         let transfers = self.rows.entry(row).or_default();
-        let before = transfers.granted_locally_to(requester.hash());
-        if self.is_leaving || !transfers.may_grant_to(requester.hash()) {
+        let before = transfers.granted_locally_to(requester.id_hash());
+        if self.is_leaving || !transfers.may_grant_to(requester.id_hash()) {
             return TokenReply {
                 granted: before,
                 empty: true,
             };
         }
-        let has_priority = outranks(requester.id(), context.origins.me(), view);
+        let has_priority = outranks(requester.id(), context.origins.local_id(), view);
         let waiting = context.counters.waiting().largest(row);
         let mut account = RowAccount {
             counters: context.counters,
             row,
         };
-        let reply =
-            transfers.handle_request((requester.hash(), request), has_priority, waiting, &mut account);
+        let reply = transfers.handle_request(
+            (requester.id_hash(), request),
+            has_priority,
+            waiting,
+            &mut account,
+        );
         if reply.granted > before {
             self.stats.granted += reply.granted - before;
-            self.update_peer_count(context, row);
+            self.recompute_peer_hits(context, row);
         }
         reply
     }
 
     /// Notifies the peers that last got an empty reply that `left` tokens are now available. If that is too few for a local
     /// waiting request, notifies only the peers with a higher priority.
-    pub(crate) fn notify_requesters(
+    pub(crate) fn notify_tokens_available(
         &mut self,
         context: KnownState<'_>,
         row: RowRef,
@@ -93,15 +97,15 @@ impl TokenTransfers {
         };
         let live = |requester| {
             let mut live = context.origins.live();
-            live.find(|(_, origin)| origin.hash() == requester)
+            live.find(|(_, origin)| origin.id_hash() == requester)
         };
         let mut notified: SmallVec<[(OriginIndex, u64); 2]> = SmallVec::new();
-        for requester in transfers.take_peers_to_notify(|requester| live(requester).is_some()) {
+        for requester in transfers.take_peers_awaiting_tokens(|requester| live(requester).is_some()) {
             let Some((peer, origin)) = live(requester) else {
                 continue;
             };
-            if left < largest && !outranks(origin.id(), context.origins.me(), view) {
-                transfers.record_reply(requester, true);
+            if left < largest && !outranks(origin.id(), context.origins.local_id(), view) {
+                transfers.record_sent_reply(requester, true);
                 continue;
             }
             notified.push((peer, transfers.granted_locally_to(requester)));
@@ -119,6 +123,6 @@ impl TokenTransfers {
 
 /// Returns whether `requester` has priority over `me` when both lack tokens for a row.
 fn outranks(requester: &ReplicaId, me: &ReplicaId, view: &RowView) -> bool {
-    let rank = |id| (priority(id, view.key.key, view.key.window), id);
+    let rank = |id| (token_contention_priority(id, view.key.key, view.key.window), id);
     rank(requester) > rank(me)
 }

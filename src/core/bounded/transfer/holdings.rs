@@ -8,7 +8,7 @@ use weir_rules::{Now, UnixMillis};
 use super::KnownState;
 use super::row_transfers::RowTransfers;
 use crate::bounded::share_source::Shares as _;
-use crate::bounded::tokens::allowance;
+use crate::bounded::tokens::token_allowance;
 use crate::bounded::{ShareTable, replica_hash};
 use crate::gossip::rows::origin::Origins;
 use crate::replica::ReplicaId;
@@ -24,7 +24,7 @@ pub(super) struct TokenHoldings {
     /// The share table. Without one, no tokens are transferred.
     shares: Option<Arc<ShareTable>>,
     /// The departed replicas whose rows this replica has taken over, with their hashes.
-    predecessors: Vec<(ReplicaId, u64)>,
+    inherited_replicas: Vec<(ReplicaId, u64)>,
 }
 
 impl TokenHoldings {
@@ -39,16 +39,17 @@ impl TokenHoldings {
     }
 
     /// Takes over the rows of the departed `replica`.
-    pub(super) fn inherit(&mut self, replica: &ReplicaId) {
-        if self.predecessors.iter().all(|(id, _)| id != replica) {
-            self.predecessors.push((replica.clone(), replica_hash(replica)));
+    pub(super) fn inherit_rows_of(&mut self, replica: &ReplicaId) {
+        if self.inherited_replicas.iter().all(|(id, _)| id != replica) {
+            self.inherited_replicas
+                .push((replica.clone(), replica_hash(replica)));
         }
     }
 
     /// Forgets the predecessors that have no spendable tokens left.
-    pub(super) fn prune_predecessors(&mut self, origins: &Origins) {
+    pub(super) fn prune_inherited_replicas(&mut self, origins: &Origins) {
         let shares = self.shares.as_ref();
-        self.predecessors.retain(|(id, _)| {
+        self.inherited_replicas.retain(|(id, _)| {
             shares.is_some_and(|shares| shares.holds(id)) || origins.index_of(id).is_some()
         });
     }
@@ -82,21 +83,21 @@ impl TokenHoldings {
         let (Some(shares), Some(limit)) = (&self.shares, view.limit) else {
             return 0;
         };
-        let own = context.origins.me();
+        let own = context.origins.local_id();
         let is_held =
-            |holder: &ReplicaId| holder == own || self.predecessors.iter().any(|(id, _)| id == holder);
+            |holder: &ReplicaId| holder == own || self.inherited_replicas.iter().any(|(id, _)| id == holder);
         let share = shares.share_of(is_held, limit, view.key.key, view.key.window);
-        let granted_to_me = transfers.map_or(0, RowTransfers::received);
-        let others = self.predecessors.iter();
+        let granted_to_me = transfers.map_or(0, RowTransfers::received_tokens);
+        let others = self.inherited_replicas.iter();
         let granted_to_others =
-            others.map(|(_, hash)| transfers.map_or(0, |transfers| transfers.granted_to(*hash)));
+            others.map(|(_, hash)| transfers.map_or(0, |transfers| transfers.granted_clusterwide_to(*hash)));
         let state = context.rows.get(row);
-        let consumed_by_others = self.predecessors.iter().map(|(id, _)| {
+        let consumed_by_others = self.inherited_replicas.iter().map(|(id, _)| {
             let index = context.origins.index_of(id);
             let peer = index.and_then(|index| state?.peer(index));
             peer.map_or(0, |peer| peer.count())
         });
-        allowance(
+        token_allowance(
             share,
             granted_to_others.chain([granted_to_me]),
             consumed_by_others,

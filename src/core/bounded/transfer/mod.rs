@@ -61,7 +61,7 @@ pub(crate) struct TokenTransfers {
     /// The state of each row. Always processed in sorted order, so that simulations are reproducible.
     rows: HashMap<RowRef, RowTransfers>,
     /// The times at which rows with waiting requests retry their token requests.
-    retries: BTreeSet<(Duration, RowRef)>,
+    retry_schedule: BTreeSet<(Duration, RowRef)>,
     /// The messages to send, by peer.
     outgoing: BTreeMap<OriginIndex, Vec<Transfer>>,
     stats: TransferStats,
@@ -74,7 +74,7 @@ impl TokenTransfers {
             peers_support_transfers: true,
             is_leaving: false,
             rows: HashMap::new(),
-            retries: BTreeSet::new(),
+            retry_schedule: BTreeSet::new(),
             outgoing: BTreeMap::new(),
             stats: TransferStats::default(),
         }
@@ -92,7 +92,7 @@ impl TokenTransfers {
 
     /// Stops requesting and granting tokens because this replica is leaving. Tokens granted to it would be unusable until its
     /// successor has them.
-    pub(crate) fn handle_leave(&mut self) {
+    pub(crate) fn stop_for_departure(&mut self) {
         self.is_leaving = true;
     }
 
@@ -111,7 +111,7 @@ impl TokenTransfers {
         if !self.outgoing.is_empty() {
             return Some(Duration::ZERO);
         }
-        self.retries.first().map(|(at, _)| *at)
+        self.retry_schedule.first().map(|(at, _)| *at)
     }
 
     /// Takes the token requests and replies queued since the last call, by peer.
@@ -128,10 +128,10 @@ impl TokenTransfers {
     }
 
     /// Returns the grants of `subject` for `row`, as they are sent to peers.
-    pub(crate) fn grants_of(&self, row: RowRef, subject: OriginIndex) -> Vec<Grant> {
+    pub(crate) fn grants_made_by(&self, row: RowRef, subject: OriginIndex) -> Vec<Grant> {
         self.rows
             .get(&row)
-            .map_or_else(Vec::new, |transfers| transfers.grants_of(subject))
+            .map_or_else(Vec::new, |transfers| transfers.grants_made_by(subject))
     }
 
     /// Returns whether this replica has granted any tokens of `row`.
@@ -146,7 +146,7 @@ impl TokenTransfers {
         };
         self.stats.exhausted -= u64::from(transfers.is_exhausted());
         if let Some(at) = transfers.retry_at() {
-            self.retries.remove(&(at, row));
+            self.retry_schedule.remove(&(at, row));
         }
     }
 
@@ -154,13 +154,13 @@ impl TokenTransfers {
 
     /// Applies a newly decided share to the existing rows of the windows that begin at `start`, and notifies the peers that got
     /// an empty reply.
-    pub(crate) fn apply_share(&mut self, context: KnownState<'_>, start: UnixMillis) {
+    pub(crate) fn apply_decided_share(&mut self, context: KnownState<'_>, start: UnixMillis) {
         context.counters.reassess(start, |row, view| {
             // This comes first, because requests spend tokens as soon as the row has them.
             self.deduct_departed_hits(context, row, view);
             self.allowance(context, row, view)
         });
-        self.refresh_rows(context, |window_start| window_start == start);
+        self.recompute_allowances(context, |window_start| window_start == start);
     }
 
     /// Deducts the hits of departed replicas from a window that this replica took over as the only member. Its share is the
@@ -172,7 +172,7 @@ impl TokenTransfers {
         let peers = context.rows.get(row).map_or(&[][..], RowState::peers);
         let gone = peers.iter().filter_map(|peer| {
             let origin = context.origins.get(peer.origin())?;
-            (!origin.is_live()).then(|| (peer.count(), origin.hash()))
+            (!origin.is_live()).then(|| (peer.count(), origin.id_hash()))
         });
         let mut gone: SmallVec<[(u64, u64); 8]> = gone.collect();
         // A row lists a limited number of recipients, so those that spent the most come first.
@@ -184,21 +184,24 @@ impl TokenTransfers {
             .fold(0, u64::saturating_add);
         if covered > 0 {
             context.counters.consume(row, covered);
-            self.update_peer_count(context, row);
+            self.recompute_peer_hits(context, row);
         }
     }
 
     /// Takes over the rows of the departed `replicas`.
-    pub(crate) fn inherit(&mut self, context: KnownState<'_>, replicas: &[ReplicaId]) {
-        for replica in replicas.iter().filter(|replica| *replica != context.origins.me()) {
-            self.holdings.inherit(replica);
+    pub(crate) fn inherit_rows_of(&mut self, context: KnownState<'_>, replicas: &[ReplicaId]) {
+        for replica in replicas
+            .iter()
+            .filter(|replica| *replica != context.origins.local_id())
+        {
+            self.holdings.inherit_rows_of(replica);
         }
-        self.refresh_rows(context, |_| true);
+        self.recompute_allowances(context, |_| true);
     }
 
     /// Forgets the predecessors that have no spendable tokens left.
-    pub(crate) fn prune_predecessors(&mut self, origins: &Origins) {
-        self.holdings.prune_predecessors(origins);
+    pub(crate) fn prune_inherited_replicas(&mut self, origins: &Origins) {
+        self.holdings.prune_inherited_replicas(origins);
     }
 
     /// Records that `successors` have received a handoff, so their earlier empty replies no longer count.
@@ -214,7 +217,7 @@ impl TokenTransfers {
 
     /// Recomputes the allowance of the rows with transfers whose window start satisfies `starts`, and notifies the peers that
     /// got an empty reply.
-    fn refresh_rows(&mut self, context: KnownState<'_>, starts: impl Fn(UnixMillis) -> bool) {
+    fn recompute_allowances(&mut self, context: KnownState<'_>, starts: impl Fn(UnixMillis) -> bool) {
         let of_start = |row: &RowRef, _: &RowTransfers| {
             let window = context.counters.window_of(*row);
             window.is_some_and(|window| starts(window.start))
@@ -226,16 +229,16 @@ impl TokenTransfers {
             self.clear_exhausted(context, row);
             let left = self.raise_allowance(context, row, &view);
             // The allowance may already have been raised: rows that were created without a share are updated first.
-            self.notify_requesters(context, row, &view, left);
+            self.notify_tokens_available(context, row, &view, left);
         }
     }
 
     // Membership changes.
 
     /// Discards the empty replies of `peers`, which were unreachable and may have missed updates.
-    pub(crate) fn reset_peers(&mut self, origins: &Origins, peers: &[OriginIndex]) {
+    pub(crate) fn discard_empty_replies(&mut self, origins: &Origins, peers: &[OriginIndex]) {
         let peers = peers.iter().filter_map(|peer| origins.get(*peer));
-        let hashes: SmallVec<[u64; 4]> = peers.map(Origin::hash).collect();
+        let hashes: SmallVec<[u64; 4]> = peers.map(Origin::id_hash).collect();
         for transfers in self.rows.values_mut() {
             hashes.iter().for_each(|hash| transfers.record_peer_gain(*hash));
         }
@@ -257,13 +260,13 @@ impl TokenTransfers {
         grantor: OriginIndex,
         grants: &[Grant],
     ) {
-        let Some(hash) = context.origins.get(grantor).map(Origin::hash) else {
+        let Some(hash) = context.origins.get(grantor).map(Origin::id_hash) else {
             return;
         };
         if grants.is_empty() {
             return;
         }
-        let me = context.origins.local().hash();
+        let me = context.origins.local().id_hash();
         let transfers = self.rows.entry(row).or_default();
         let mut is_changed = false;
         for grant in grants {
@@ -282,15 +285,15 @@ impl TokenTransfers {
             if let Some(view) = context.counters.view(row).filter(|view| view.bounded) {
                 self.raise_allowance(context, row, &view);
             }
-            self.update_peer_count(context, row);
+            self.recompute_peer_hits(context, row);
         }
     }
 
     /// Applies an increase of a peer's count of `row` by `hits` to the counter table. Outside of bounded mode this is an
     /// addition, which preserves an inherited count and takes constant time for any number of replicas.
-    pub(crate) fn add_peer_count(&self, context: KnownState<'_>, row: RowRef, hits: u64) {
+    pub(crate) fn add_peer_hits(&self, context: KnownState<'_>, row: RowRef, hits: u64) {
         if self.rows.contains_key(&row) || !context.counters.is_plain_sum(row) {
-            self.update_peer_count(context, row);
+            self.recompute_peer_hits(context, row);
         } else {
             context.counters.add_peer_hits(row, hits);
         }
@@ -299,15 +302,15 @@ impl TokenTransfers {
     /// Stores the hits that peers are known to have admitted in `row`, for decisions to read. Granted tokens are subtracted,
     /// because the local count already includes them; the two counts add up to the cluster's total. If the row is exhausted,
     /// all tokens that are not held here count as admitted, so that no request waits in vain.
-    pub(crate) fn update_peer_count(&self, context: KnownState<'_>, row: RowRef) {
+    pub(crate) fn recompute_peer_hits(&self, context: KnownState<'_>, row: RowRef) {
         let Some(state) = context.rows.get(row) else {
             return;
         };
-        if context.counters.is_register(row) {
+        if context.counters.is_max_register(row) {
             let counts = state.peers().iter().map(|peer| peer.count());
             return context.counters.store_peers(row, counts.max().unwrap_or(0));
         }
-        let sum = state.peers_sum();
+        let sum = state.peer_counts_sum();
         let transfers = self.rows.get(&row);
         let Some((transfers, view)) = transfers.zip(context.counters.view(row)) else {
             return context.counters.store_peers(row, sum);
@@ -334,7 +337,7 @@ impl TokenTransfers {
         }
         context.counters.raise_and_wake(row, view.allowance, to);
         let left = to.saturating_sub(view.own);
-        self.notify_requesters(context, row, view, left);
+        self.notify_tokens_available(context, row, view, left);
         left
     }
 
@@ -346,7 +349,7 @@ impl TokenTransfers {
     fn clear_exhausted(&mut self, context: KnownState<'_>, row: RowRef) {
         if self.rows.get_mut(&row).is_some_and(RowTransfers::clear_exhausted) {
             self.stats.exhausted -= 1;
-            self.update_peer_count(context, row);
+            self.recompute_peer_hits(context, row);
         }
     }
 

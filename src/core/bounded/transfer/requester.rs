@@ -11,12 +11,12 @@ use crate::bounded::transfer::{KnownState, TokenTransfers};
 use crate::gossip::codec::{COUNT_MAX, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
-use crate::table::tokens::Shortfall;
+use crate::table::tokens::TokenShortfall;
 use crate::table::{RowRef, RowView};
 
 /// The time that a replica waits for its own share of a new window before it requests tokens. The roster decides shares when the
 /// window starts.
-const SHARE_WAIT: Duration = Duration::from_millis(10);
+const OWN_SHARE_WAIT: Duration = Duration::from_millis(10);
 
 /// The time for which a denied request counts as demand for tokens, whether it waits or its client retries.
 const DEMAND_TTL: Duration = Duration::from_millis(100);
@@ -35,7 +35,7 @@ pub(crate) enum RequestReason {
     /// The row has admitted hits, and requests tokens before it runs out.
     Prefetch,
     /// A request needs more tokens than the row has.
-    Demand,
+    TokenShortfall,
 }
 
 /// A peer from which tokens can be requested.
@@ -49,7 +49,11 @@ struct DonorCandidate {
 impl TokenTransfers {
     /// Re-evaluates which rows are exhausted after a membership change.
     pub(crate) fn recheck_exhaustion(&mut self, context: KnownState<'_>, now: Now) {
-        let live: SmallVec<[u64; 16]> = context.origins.live().map(|(_, origin)| origin.hash()).collect();
+        let live: SmallVec<[u64; 16]> = context
+            .origins
+            .live()
+            .map(|(_, origin)| origin.id_hash())
+            .collect();
         let is_selected = |_: &RowRef, transfers: &RowTransfers| {
             if transfers.is_exhausted() {
                 !transfers.are_peers_empty(live.iter().copied())
@@ -59,7 +63,7 @@ impl TokenTransfers {
         };
         for row in self.rows_where(is_selected) {
             self.clear_exhausted(context, row);
-            self.request_tokens(context, row, RequestReason::Demand, now);
+            self.request_tokens(context, row, RequestReason::TokenShortfall, now);
         }
     }
 
@@ -78,27 +82,27 @@ impl TokenTransfers {
     }
 
     /// Records that a request found too few tokens in a row.
-    pub(crate) fn record_demand(&mut self, shortfall: Shortfall, now: Now) {
+    pub(crate) fn record_demand(&mut self, shortfall: TokenShortfall, now: Now) {
         let transfers = self.rows.entry(shortfall.row).or_default();
         transfers.record_demand(shortfall.hits, now.monotonic + DEMAND_TTL);
     }
 
     /// Requests tokens for a row whose demand exceeds its balance.
-    pub(crate) fn request_for_demand(&mut self, context: KnownState<'_>, row: RowRef, now: Now) {
-        self.request_tokens(context, row, RequestReason::Demand, now);
+    pub(crate) fn request_missing_tokens(&mut self, context: KnownState<'_>, row: RowRef, now: Now) {
+        self.request_tokens(context, row, RequestReason::TokenShortfall, now);
     }
 
     /// Repeats the unanswered token requests of rows that still have demand. Also clears expired exhausted states, so that the
     /// next demand queries the peers again.
-    pub(crate) fn retry(&mut self, context: KnownState<'_>, now: Now) {
+    pub(crate) fn retry_token_requests(&mut self, context: KnownState<'_>, now: Now) {
         for _ in 0..RETRY_BATCH_ROWS_MAX {
-            let first = self.retries.first().copied();
+            let first = self.retry_schedule.first().copied();
             let Some((_, row)) = first.filter(|(at, _)| *at <= now.monotonic) else {
                 return;
             };
             self.schedule_retry(row, None);
             self.clear_exhausted(context, row);
-            self.request_tokens(context, row, RequestReason::Demand, now);
+            self.request_tokens(context, row, RequestReason::TokenShortfall, now);
         }
     }
 
@@ -120,13 +124,13 @@ impl TokenTransfers {
         let Some(transfers) = self.rows.get_mut(&row) else {
             return;
         };
-        let gained = transfers.handle_reply(peer.hash(), reply, now.monotonic);
+        let gained = transfers.handle_reply(peer.id_hash(), reply, now.monotonic);
         self.stats.received += gained;
         self.stats.answers_empty += u64::from(reply.empty);
         if gained > 0 || !reply.empty {
             self.clear_exhausted(context, row);
         }
-        self.request_tokens(context, row, RequestReason::Demand, now);
+        self.request_tokens(context, row, RequestReason::TokenShortfall, now);
     }
 
     /// Requests the tokens that `row` lacks, and denies its waiting requests once it is certain that no peer has any.
@@ -155,22 +159,22 @@ impl TokenTransfers {
         };
         let need = transfers.current_demand(waiting, left, now.monotonic);
         let lacks = need > left;
-        if !lacks && reason == RequestReason::Demand {
+        if !lacks && reason == RequestReason::TokenShortfall {
             return self.schedule_retry(row, None);
         }
-        let share_deadline = window.start.plus(SHARE_WAIT);
+        let share_deadline = window.start.plus(OWN_SHARE_WAIT);
         if self.holdings.is_share_pending(window.start, now) && now.wall < share_deadline {
             return self.schedule_retry(row, Some(now.monotonic + share_deadline.since(now.wall)));
         }
         if self.may_request(context) {
             let batch = batch(context, limit);
             let demand = TokenDemand {
-                remaining: left,
-                largest_cost: need,
+                remaining_tokens: left,
+                max_unmet_cost: need,
                 max_waiting_cost: waiting,
-                low_water: match reason {
+                prefetch_threshold: match reason {
                     RequestReason::Prefetch => TokenExchange::<u64>::low_water(batch),
-                    RequestReason::Demand => 0,
+                    RequestReason::TokenShortfall => 0,
                 },
                 batch_size: batch,
             };
@@ -218,14 +222,14 @@ impl TokenTransfers {
             let share = view
                 .limit
                 .and_then(|limit| self.holdings.estimate_share(origin.id(), limit, view));
-            let granted = transfers.map_or(0, |transfers| transfers.granted_to(origin.hash()));
+            let granted = transfers.map_or(0, |transfers| transfers.granted_clusterwide_to(origin.id_hash()));
             let consumed = state
                 .and_then(|state| state.peer(index))
                 .map_or(0, |peer| peer.count());
             let all = share.unwrap_or(batch).saturating_add(granted);
             DonorCandidate {
                 index,
-                hash: origin.hash(),
+                hash: origin.id_hash(),
                 estimated_tokens: all.saturating_sub(consumed),
             }
         };
@@ -247,7 +251,7 @@ impl TokenTransfers {
         let Some(transfers) = self.rows.get_mut(&row) else {
             return;
         };
-        let are_empty = transfers.are_peers_empty(context.origins.live().map(|(_, origin)| origin.hash()));
+        let are_empty = transfers.are_peers_empty(context.origins.live().map(|(_, origin)| origin.id_hash()));
         if let Some(settled_at) = transfers.exhaustion_confirmed_at(
             are_empty,
             now.monotonic,
@@ -265,7 +269,7 @@ impl TokenTransfers {
         }
         if are_empty && transfers.mark_exhausted() {
             self.stats.exhausted += 1;
-            self.update_peer_count(context, row);
+            self.recompute_peer_hits(context, row);
         }
         self.schedule_retry(row, retry.filter(|_| may_request));
         context.counters.waiting().exhausted(row);
@@ -280,16 +284,16 @@ impl TokenTransfers {
         let Some(transfers) = self.rows.get_mut(&row) else {
             return;
         };
-        if let Some(previous) = transfers.set_retry(at) {
-            self.retries.remove(&(previous, row));
+        if let Some(previous) = transfers.replace_retry_at(at) {
+            self.retry_schedule.remove(&(previous, row));
         }
         if let Some(at) = at {
-            self.retries.insert((at, row));
+            self.retry_schedule.insert((at, row));
         }
     }
 }
 
 /// Returns the default size of a token request: an even part of the limit.
 fn batch(context: KnownState<'_>, limit: u64) -> u64 {
-    (limit / u64::from(context.origins.replicas())).max(1)
+    (limit / u64::from(context.origins.effective_replica_count())).max(1)
 }

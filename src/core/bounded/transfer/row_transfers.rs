@@ -5,7 +5,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use crate::bounded::tokens::{TokenAccount, TokenExchange, TokenReply, TokenRequest};
-use crate::gossip::codec::{GRANTS_MAX, Grant};
+use crate::gossip::codec::{GRANTS_PER_ROW_MAX, Grant};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
 
@@ -13,13 +13,13 @@ use crate::gossip::rows::origin::LOCAL;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TokenDemand {
     /// The tokens that this replica has left.
-    pub(super) remaining: u64,
+    pub(super) remaining_tokens: u64,
     /// The cost of the largest request that needs tokens, waiting or recently denied.
-    pub(super) largest_cost: u64,
+    pub(super) max_unmet_cost: u64,
     /// The cost of the largest waiting request.
     pub(super) max_waiting_cost: u64,
     /// The balance below which tokens are requested even without demand.
-    pub(super) low_water: u64,
+    pub(super) prefetch_threshold: u64,
     /// The number of tokens to request unless more are needed.
     pub(super) batch_size: u64,
 }
@@ -41,9 +41,9 @@ pub(super) struct RowTransfers {
     /// The time at which `max_denied_cost` expires. By then its client has stopped waiting, or has retried.
     demand_expires_at: Duration,
     /// The hits that this replica had admitted at the last token prefetch.
-    admitted_at_prefetch: u64,
+    hits_at_last_prefetch: u64,
     /// The peers that were last told that this replica has no tokens.
-    peers_to_notify: SmallVec<[u64; 2]>,
+    peers_awaiting_tokens: SmallVec<[u64; 2]>,
     /// The grants in the rows of peers. Each of these peers has a count in the row, so its index is not reused.
     peer_grants: SmallVec<[(OriginIndex, Grant); 2]>,
 }
@@ -61,7 +61,7 @@ impl RowTransfers {
         // No valid grantor has more recipients, so further ones are ignored.
         let recipients = self.peer_grants.iter().filter(|(other, _)| *other == grantor);
         let recipients = recipients.count();
-        let has_room = recipients < GRANTS_MAX;
+        let has_room = recipients < GRANTS_PER_ROW_MAX;
         if has_room {
             self.peer_grants.push((grantor, grant));
         }
@@ -84,7 +84,7 @@ impl RowTransfers {
     }
 
     /// Returns the total tokens granted to this replica.
-    pub(super) fn received(&self) -> u64 {
+    pub(super) fn received_tokens(&self) -> u64 {
         self.exchange.allowance(0)
     }
 
@@ -95,9 +95,11 @@ impl RowTransfers {
         peers: impl Iterator<Item = (u64, u64)>,
         now: Duration,
     ) -> SmallVec<[(u64, TokenRequest); 3]> {
-        self.exchange.set_largest_waiter(demand.largest_cost);
-        let bounds = (demand.low_water, demand.batch_size);
-        let requests = self.exchange.poll_asks(now, demand.remaining, bounds, peers);
+        self.exchange.set_largest_waiter(demand.max_unmet_cost);
+        let bounds = (demand.prefetch_threshold, demand.batch_size);
+        let requests = self
+            .exchange
+            .poll_asks(now, demand.remaining_tokens, bounds, peers);
         self.exchange.set_largest_waiter(demand.max_waiting_cost);
         requests
     }
@@ -136,7 +138,7 @@ impl RowTransfers {
     }
 
     /// Returns the grants of `subject`, sorted by recipient.
-    pub(super) fn grants_of(&self, subject: OriginIndex) -> Vec<Grant> {
+    pub(super) fn grants_made_by(&self, subject: OriginIndex) -> Vec<Grant> {
         let mut grants: Vec<Grant> = if subject == LOCAL {
             let granted = self.exchange.granted();
             granted
@@ -154,29 +156,29 @@ impl RowTransfers {
     }
 
     /// Records whether the last reply to `requester` said that this replica has no tokens.
-    pub(super) fn record_reply(&mut self, requester: u64, empty: bool) {
-        self.peers_to_notify.retain(|peer| *peer != requester);
+    pub(super) fn record_sent_reply(&mut self, requester: u64, empty: bool) {
+        self.peers_awaiting_tokens.retain(|peer| *peer != requester);
         if empty {
-            self.peers_to_notify.push(requester);
+            self.peers_awaiting_tokens.push(requester);
         }
     }
 
     /// Removes and returns the live peers whose last reply said that this replica has no tokens.
-    pub(super) fn take_peers_to_notify(&mut self, is_live: impl Fn(u64) -> bool) -> SmallVec<[u64; 2]> {
-        let requesters = self.peers_to_notify.drain(..);
+    pub(super) fn take_peers_awaiting_tokens(&mut self, is_live: impl Fn(u64) -> bool) -> SmallVec<[u64; 2]> {
+        let requesters = self.peers_awaiting_tokens.drain(..);
         let (live, others) = requesters.partition(|requester| is_live(*requester));
-        self.peers_to_notify = others;
+        self.peers_awaiting_tokens = others;
         live
     }
 
-    /// Returns whether this replica may grant to `recipient`. A row lists at most [`GRANTS_MAX`] recipients.
+    /// Returns whether this replica may grant to `recipient`. A row lists at most [`GRANTS_PER_ROW_MAX`] recipients.
     pub(super) fn may_grant_to(&self, recipient: u64) -> bool {
         let others = self.exchange.granted().filter(|(other, _)| *other != recipient);
-        others.count() < GRANTS_MAX
+        others.count() < GRANTS_PER_ROW_MAX
     }
 
     /// Returns the known grants to `recipient` from all replicas, including this one.
-    pub(super) fn granted_to(&self, recipient: u64) -> u64 {
+    pub(super) fn granted_clusterwide_to(&self, recipient: u64) -> u64 {
         let reported = self.peer_grants.iter();
         let reported = reported.filter(|(_, grant)| grant.taker == recipient);
         reported
@@ -187,7 +189,7 @@ impl RowTransfers {
     /// Grants the departed `recipient` the part of `consumed` that no known grant covers, and returns that amount. Returns 0 if
     /// the row cannot list another recipient.
     pub(super) fn grant_retroactively(&mut self, recipient: u64, consumed: u64) -> u64 {
-        let uncovered = consumed.saturating_sub(self.granted_to(recipient));
+        let uncovered = consumed.saturating_sub(self.granted_clusterwide_to(recipient));
         if uncovered == 0 || !self.may_grant_to(recipient) {
             return 0;
         }
@@ -236,7 +238,7 @@ impl RowTransfers {
     }
 
     /// Sets the time of the next retry, and returns the previous one.
-    pub(super) fn set_retry(&mut self, at: Option<Duration>) -> Option<Duration> {
+    pub(super) fn replace_retry_at(&mut self, at: Option<Duration>) -> Option<Duration> {
         std::mem::replace(&mut self.retry_at, at)
     }
 
@@ -257,8 +259,8 @@ impl RowTransfers {
     /// that run low would pass the last tokens back and forth.
     pub(super) fn has_new_admissions(&mut self, own: u64) -> bool {
         let admitted = self.exchange.admitted(own);
-        let rose = admitted > self.admitted_at_prefetch;
-        self.admitted_at_prefetch = self.admitted_at_prefetch.max(admitted);
+        let rose = admitted > self.hits_at_last_prefetch;
+        self.hits_at_last_prefetch = self.hits_at_last_prefetch.max(admitted);
         rose
     }
 }
@@ -278,12 +280,15 @@ mod tests {
         let reported = [(7, 5), (7, 3), (7, 5), (2, 4), (7, 6)]
             .map(|(t, h)| transfers.merge_grant(grantor, grant(t, h)));
         assert_eq!(reported, [true, false, false, true, true]);
-        assert_eq!(transfers.grants_of(grantor), [grant(2, 4), grant(7, 6)]);
-        assert_eq!((transfers.granted_to(7), transfers.total_granted()), (6, 10));
+        assert_eq!(transfers.grants_made_by(grantor), [grant(2, 4), grant(7, 6)]);
+        assert_eq!(
+            (transfers.granted_clusterwide_to(7), transfers.total_granted()),
+            (6, 10)
+        );
         let taken = (100..).take_while(|recipient| transfers.merge_grant(grantor, grant(*recipient, 1)));
-        assert_eq!(taken.count(), GRANTS_MAX - 2);
+        assert_eq!(taken.count(), GRANTS_PER_ROW_MAX - 2);
         assert!(transfers.merge_grant(OriginIndex(4), grant(100, 1)));
-        assert!(transfers.grants_of(LOCAL).is_empty());
+        assert!(transfers.grants_made_by(LOCAL).is_empty());
     }
 
     #[test]

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use weir_rules::{SendThresholds, SyncMode, UnixMillis};
+use weir_rules::{GossipSendThresholds, SyncMode, UnixMillis};
 
 use super::{MessageBody, SyncPeer, decode, encode};
 use crate::clients::peer_query::{PeerReply, SurveyQuery};
 use crate::decide::Limiter;
-use crate::gossip::codec::captures::captures;
+use crate::gossip::codec::captures::load_frame_captures;
 
 /// A few seconds after the captures were made.
 const CAPTURED_AT: UnixMillis = UnixMillis(1_798_548_120_933);
 
-fn describe(body: &MessageBody) -> (&'static str, Value) {
+fn message_kind_and_json(body: &MessageBody) -> (&'static str, Value) {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     match body {
         MessageBody::Batch {
@@ -25,8 +25,10 @@ fn describe(body: &MessageBody) -> (&'static str, Value) {
             json!({ "stream": stream, "after": after, "records": hex(records) }),
         ),
         MessageBody::Ack { stream, after } => ("ack", json!({ "stream": stream, "after": after })),
-        MessageBody::Synced { is_ready } => ("synced", json!({ "is_ready": is_ready })),
-        MessageBody::SyncedAck => ("synced_ack", json!({})),
+        MessageBody::InitialSyncDone {
+            is_sender_ready: is_ready,
+        } => ("synced", json!({ "is_ready": is_ready })),
+        MessageBody::InitialSyncDoneAck => ("synced_ack", json!({})),
         MessageBody::Query { id, bytes } => ("question", json!({ "id": id, "bytes": hex(bytes) })),
         MessageBody::Reply { id, bytes } => ("answer", json!({ "id": id, "bytes": hex(bytes) })),
     }
@@ -34,31 +36,33 @@ fn describe(body: &MessageBody) -> (&'static str, Value) {
 
 #[test]
 fn captured_messages_of_format_1_keep_their_fields_and_their_encoding() {
-    let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, SendThresholds::default(), 64);
+    let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, GossipSendThresholds::default(), 64);
     let mut types = BTreeSet::new();
-    for (name, bytes, expected) in captures("clients-v1") {
+    for (name, bytes, expected) in load_frame_captures("clients-v1") {
         let message = decode(&bytes).unwrap();
-        let (body_type, fields) = describe(&message.body);
+        let (body_type, fields) = message_kind_and_json(&message.body);
         types.insert(body_type);
         assert_eq!(
-            json!({ "from": message.from, "to": message.to, body_type: fields }),
+            json!({ "from": message.sender_id, "to": message.recipient_id, body_type: fields }),
             expected,
             "{name}"
         );
         let is_payload_valid = match &message.body {
             MessageBody::Batch { stream, records, .. } => {
-                limiter.clients().restore(*stream, records, CAPTURED_AT)
+                limiter.clients().restore_records(*stream, records, CAPTURED_AT)
             }
             MessageBody::Query { bytes, .. } => SurveyQuery::decode(bytes).is_some(),
             MessageBody::Reply { bytes, .. } => PeerReply::decode(bytes).is_some(),
-            MessageBody::Ack { .. } | MessageBody::Synced { .. } | MessageBody::SyncedAck => true,
+            MessageBody::Ack { .. }
+            | MessageBody::InitialSyncDone { .. }
+            | MessageBody::InitialSyncDoneAck => true,
         };
         assert!(is_payload_valid, "{name}");
         let to = SyncPeer {
-            id: message.to,
+            id: message.recipient_id,
             address: ([127, 0, 0, 1], 0).into(),
         };
-        assert_eq!(encode(message.from, to, message.body).1, bytes, "{name}");
+        assert_eq!(encode(message.sender_id, to, message.body).1, bytes, "{name}");
     }
     assert_eq!(types.len(), 6, "the captures include every type of message");
 }

@@ -22,7 +22,7 @@ const MAGIC: &[u8; 4] = b"wcl1";
 /// The most memory that decoding a message may allocate.
 const DECODED_BYTES_MAX: usize = 128 << 10;
 /// The bytes of a message besides its records.
-const OVERHEAD_BYTES: usize = 48;
+const MESSAGE_OVERHEAD_BYTES: usize = 48;
 /// The most unacknowledged batches of one stream to one follower.
 const UNACKED_BATCHES_MAX: usize = 16;
 /// The most reads of one log in one poll.
@@ -40,9 +40,9 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Encode, Decode)]
 struct Message {
-    from: u64,
+    sender_id: u64,
     /// The hash of the recipient replica, so that another incarnation at the same address does not acknowledge the message.
-    to: u64,
+    recipient_id: u64,
     body: MessageBody,
 }
 
@@ -58,10 +58,10 @@ enum MessageBody {
         after: u64,
     },
     /// Tells a follower that the initial sync is complete: it has all records that the sender held when the follower was added.
-    Synced {
-        is_ready: bool,
+    InitialSyncDone {
+        is_sender_ready: bool,
     },
-    SyncedAck,
+    InitialSyncDoneAck,
     Query {
         id: u64,
         bytes: Vec<u8>,
@@ -113,10 +113,10 @@ pub struct SurveyMessage {
 #[derive(Clone, Copy, Debug)]
 pub struct SyncContext {
     /// Whether gossip is encrypted. Names are sent only if it is.
-    pub is_encrypted: bool,
+    pub is_gossip_encrypted: bool,
     /// Whether the node has caught up with its cluster.
-    pub is_ready: bool,
-    /// Whether the node is leaving, and waits for [`ClientSync::is_acknowledged`].
+    pub is_node_ready: bool,
+    /// Whether the node is leaving, and waits for [`ClientSync::are_all_records_acked`].
     pub is_leaving: bool,
 }
 
@@ -128,28 +128,28 @@ pub struct ClientSync {
     followers: Vec<Follower>,
     /// The peers that send their logs to this node.
     source_peers: Vec<u64>,
-    /// The peers that have sent [`MessageBody::Synced`].
+    /// The peers that have sent [`MessageBody::InitialSyncDone`].
     synced_sources: BTreeSet<u64>,
     is_synced_by_ready_peer: bool,
     /// When the last batch arrived, or the sources changed.
     last_progress_at: Duration,
     outbox: VecDeque<(SocketAddr, Vec<u8>)>,
-    sweep_at: Duration,
+    next_sweep_at: Duration,
     sweep_count: usize,
 }
 
 struct Follower {
     peer: SyncPeer,
     cursors: [Cursor; ClientStore::STREAM_COUNT],
-    /// When to send [`MessageBody::Synced`] next; `None` once it is acknowledged.
-    synced_notice_at: Option<Duration>,
+    /// When to send [`MessageBody::InitialSyncDone`] next; `None` once it is acknowledged.
+    send_sync_done_at: Option<Duration>,
 }
 
 /// The progress of one follower in one log.
 struct Cursor {
     sent_version: u64,
     /// The head of the log when the follower was added.
-    initial_log_version: u64,
+    initial_sync_end_version: u64,
     /// The unacknowledged batches, by the version that precedes each.
     in_flight: BTreeMap<u64, SentBatch>,
     /// The retransmission timeout. It follows the round-trip time, so that duplicates do not overload a busy follower.
@@ -181,21 +181,21 @@ impl ClientSync {
         Self {
             local_id: replica_hash(me),
             limiter,
-            batch_bytes_max: message_bytes.saturating_sub(OVERHEAD_BYTES),
+            batch_bytes_max: message_bytes.saturating_sub(MESSAGE_OVERHEAD_BYTES),
             followers: Vec::new(),
             source_peers: Vec::new(),
             synced_sources: BTreeSet::new(),
             is_synced_by_ready_peer: false,
             last_progress_at: Duration::ZERO,
             outbox: VecDeque::new(),
-            sweep_at: Duration::ZERO,
+            next_sweep_at: Duration::ZERO,
             sweep_count: 0,
         }
     }
 
     /// Returns whether `message` is for [`ClientSync::handle_message`].
     #[must_use]
-    pub fn accepts(message: &[u8]) -> bool {
+    pub fn is_sync_message(message: &[u8]) -> bool {
         message.starts_with(MAGIC)
     }
 
@@ -216,7 +216,7 @@ impl ClientSync {
                 self.followers.push(Follower {
                     peer,
                     cursors: self.limiter.clients().store().streams().map(Cursor::new),
-                    synced_notice_at: Some(Duration::ZERO),
+                    send_sync_done_at: Some(Duration::ZERO),
                 });
             }
         }
@@ -225,11 +225,11 @@ impl ClientSync {
     /// Handles a message from `address`, and ignores a malformed one. Returns it if it belongs to a survey.
     pub fn handle_message(&mut self, address: SocketAddr, bytes: &[u8], now: Now) -> Option<SurveyMessage> {
         let message = decode(bytes)?;
-        if message.to != self.local_id {
+        if message.recipient_id != self.local_id {
             return None;
         }
         let peer = SyncPeer {
-            id: message.from,
+            id: message.sender_id,
             address,
         };
         let survey = |id, is_reply, bytes| SurveyMessage {
@@ -250,7 +250,7 @@ impl ClientSync {
                 streams
                     .get(usize::from(stream))?
                     .merge_encoded(&records, peer.id, now.wall);
-                clients.sync_rule_table();
+                clients.refresh_override_lookups();
                 self.last_progress_at = now.monotonic;
                 self.send(peer, MessageBody::Ack { stream, after });
             }
@@ -260,15 +260,17 @@ impl ClientSync {
                 let round_trip = now.monotonic.saturating_sub(batch.sent_at);
                 cursor.resend_after = (3 * round_trip).clamp(RESEND_AFTER, RESEND_AFTER_MAX);
             }
-            MessageBody::Synced { is_ready } => {
+            MessageBody::InitialSyncDone {
+                is_sender_ready: is_ready,
+            } => {
                 self.is_synced_by_ready_peer |= is_ready;
                 // Only a joining node needs these, and it meets few peers.
                 if !self.is_synced_by_ready_peer && self.synced_sources.len() < READS_PER_POLL_MAX {
                     self.synced_sources.insert(peer.id);
                 }
-                self.send(peer, MessageBody::SyncedAck);
+                self.send(peer, MessageBody::InitialSyncDoneAck);
             }
-            MessageBody::SyncedAck => self.follower(peer)?.synced_notice_at = None,
+            MessageBody::InitialSyncDoneAck => self.follower(peer)?.send_sync_done_at = None,
             MessageBody::Query { id, bytes } => return Some(survey(id, false, bytes)),
             MessageBody::Reply { id, bytes } => return Some(survey(id, true, bytes)),
         }
@@ -288,9 +290,11 @@ impl ClientSync {
     /// Queues the batches that are due. Call it after each change and at least every tick. Returns whether to call it again at once.
     pub fn poll(&mut self, context: SyncContext, now: Now) -> bool {
         let streams = self.limiter.clients().store().streams();
-        if now.monotonic >= self.sweep_at {
-            (self.sweep_at, self.sweep_count) = (now.monotonic + SWEEP_INTERVAL, self.sweep_count + 1);
-            self.limiter.clients().sweep(self.sweep_count, now.wall);
+        if now.monotonic >= self.next_sweep_at {
+            (self.next_sweep_at, self.sweep_count) = (now.monotonic + SWEEP_INTERVAL, self.sweep_count + 1);
+            self.limiter
+                .clients()
+                .sweep_expired_records(self.sweep_count, now.wall);
         }
         let mut has_more = false;
         for follower in &mut self.followers {
@@ -298,11 +302,11 @@ impl ClientSync {
             let options = ReadOptions {
                 bytes_max: self.batch_bytes_max,
                 excluded_source: Some(peer.id),
-                includes_names: context.is_encrypted,
+                includes_names: context.is_gossip_encrypted,
             };
             let mut send = |body| self.outbox.push_back(encode(self.local_id, peer, body));
             for ((index, stream), cursor) in (0_u8..).zip(streams).zip(&mut follower.cursors) {
-                let pace = match (usize::from(index), context.is_ready) {
+                let pace = match (usize::from(index), context.is_node_ready) {
                     _ if context.is_leaving => SendPace::Urgent,
                     (ClientStore::PROFILE_STREAM, false) => SendPace::InitialRecordsOnly,
                     (ClientStore::PROFILE_STREAM, true) => SendPace::Coalesced,
@@ -316,15 +320,15 @@ impl ClientSync {
                     });
                 });
             }
-            if follower.synced_notice_at.is_some_and(|at| at <= now.monotonic)
+            if follower.send_sync_done_at.is_some_and(|at| at <= now.monotonic)
                 && follower
                     .cursors
                     .iter()
-                    .all(|cursor| cursor.has_delivered(cursor.initial_log_version))
+                    .all(|cursor| cursor.has_delivered(cursor.initial_sync_end_version))
             {
-                follower.synced_notice_at = Some(now.monotonic + RESEND_AFTER);
-                send(MessageBody::Synced {
-                    is_ready: context.is_ready,
+                follower.send_sync_done_at = Some(now.monotonic + RESEND_AFTER);
+                send(MessageBody::InitialSyncDone {
+                    is_sender_ready: context.is_node_ready,
                 });
             }
         }
@@ -349,11 +353,11 @@ impl ClientSync {
 
     /// Returns whether the followers have acknowledged every record.
     #[must_use]
-    pub fn is_acknowledged(&self) -> bool {
+    pub fn are_all_records_acked(&self) -> bool {
         let streams = self.limiter.clients().store().streams();
         let all_followers = self.followers.iter();
         let mut cursors = all_followers.flat_map(|it| it.cursors.iter().zip(streams));
-        cursors.all(|(cursor, stream)| cursor.has_delivered(stream.head()))
+        cursors.all(|(cursor, stream)| cursor.has_delivered(stream.latest_version()))
     }
 
     fn follower(&mut self, peer: SyncPeer) -> Option<&mut Follower> {
@@ -371,7 +375,7 @@ impl Cursor {
     fn new(stream: &dyn RecordStream) -> Self {
         Self {
             sent_version: 0,
-            initial_log_version: stream.head(),
+            initial_sync_end_version: stream.latest_version(),
             in_flight: BTreeMap::new(),
             resend_after: RESEND_AFTER,
             coalesces_until: Duration::ZERO,
@@ -392,8 +396,8 @@ impl Cursor {
         mut send: impl FnMut(u64, Vec<u8>),
     ) -> bool {
         let head = match pace {
-            SendPace::InitialRecordsOnly => self.initial_log_version.max(self.sent_version),
-            SendPace::Urgent | SendPace::Coalesced => stream.head(),
+            SendPace::InitialRecordsOnly => self.initial_sync_end_version.max(self.sent_version),
+            SendPace::Urgent | SendPace::Coalesced => stream.latest_version(),
         };
         if head == self.sent_version && self.in_flight.is_empty() {
             return false;
@@ -443,8 +447,8 @@ impl Cursor {
 fn encode(from: u64, to: SyncPeer, body: MessageBody) -> (SocketAddr, Vec<u8>) {
     let (message, mut bytes) = (
         Message {
-            from,
-            to: to.id,
+            sender_id: from,
+            recipient_id: to.id,
             body,
         },
         MAGIC.to_vec(),

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use weir_rules::{
-    Hits, Identity, KeyHash, Now, Period, RowKey, Rule, RuleId, SendThresholds, SyncMode, UnixMillis,
+    GossipSendThresholds, Hits, Identity, KeyHash, Now, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis,
 };
 
 use super::record::{ClientProfile, TierHistory};
@@ -28,25 +28,30 @@ pub(super) const WITH_USAGE_REPORTS: RuleProperties = RuleProperties {
     reports_usage: true,
     report_period: None,
     uses_parent_counters: false,
-    tracks_tier: false,
+    replicates_client_tier: false,
     counts_by_credential: false,
 };
 
-pub(super) fn rule(name: &str, limits: &str) -> Rule {
+pub(super) fn parse_rule(name: &str, limits: &str) -> Rule {
     let mut rule = Rule::new(name, limits.split(", ").map(|limit| limit.parse().unwrap()));
     rule.overrides = name.split_once('/').map(|(family, _)| family.to_owned());
     rule
 }
 
-pub(super) fn limiter(rules: &[(Rule, RuleProperties)]) -> Arc<Limiter> {
+pub(super) fn build_limiter(rules: &[(Rule, RuleProperties)]) -> Arc<Limiter> {
     let plain: Vec<_> = rules.iter().map(|(rule, _)| rule.clone()).collect();
-    let limiter = Limiter::new(plain.clone(), SyncMode::Gossip, SendThresholds::default(), 4096);
+    let limiter = Limiter::new(
+        plain.clone(),
+        SyncMode::Gossip,
+        GossipSendThresholds::default(),
+        4096,
+    );
     let traits = rules.iter().map(|(rule, traits)| (rule.name.clone(), *traits));
     limiter.clients().set_rules(plain, traits.collect(), NOW);
     Arc::new(limiter)
 }
 
-pub(super) fn charge(rule: usize, key: KeyHash) -> [Charge; 1] {
+pub(super) fn single_charge(rule: usize, key: KeyHash) -> [Charge; 1] {
     [Charge {
         rule,
         key,
@@ -55,16 +60,16 @@ pub(super) fn charge(rule: usize, key: KeyHash) -> [Charge; 1] {
 }
 
 /// Returns how many of 20 concurrent requests are admitted.
-pub(super) fn admitted(limiter: &Limiter, index: usize, key: KeyHash, now: UnixMillis) -> usize {
+pub(super) fn count_admitted(limiter: &Limiter, index: usize, key: KeyHash, now: UnixMillis) -> usize {
     let all: Vec<_> = (0..20)
-        .map(|_| limiter.acquire(&charge(index, key), now))
+        .map(|_| limiter.acquire(&single_charge(index, key), now))
         .collect();
     all.iter()
         .filter(|(decision, _)| decision.outcome == Outcome::Admitted)
         .count()
 }
 
-pub(super) fn write(
+pub(super) fn write_override(
     limiter: &Limiter,
     key: KeyHash,
     limit: Option<&str>,
@@ -76,7 +81,7 @@ pub(super) fn write(
     let limits = limit.iter().map(|limit| limit.parse().unwrap()).collect();
     limiter
         .clients()
-        .write(kind, (client, "name".to_owned()), limits, until, now)
+        .set_override(kind, (client, "name".to_owned()), limits, until, now)
         .unwrap();
 }
 
@@ -87,10 +92,10 @@ fn a_runtime_limit_applies_to_one_client_for_every_kind_of_limit() {
         ("1/day burst 3", "2/day burst 7"),
         ("3 concurrent", "7 concurrent"),
     ] {
-        let limiter = limiter(&[(rule("plan", usual), RuleProperties::default())]);
-        write(&limiter, CLIENT_A, Some(own), Override::FOREVER, NOW);
+        let limiter = build_limiter(&[(parse_rule("plan", usual), RuleProperties::default())]);
+        write_override(&limiter, CLIENT_A, Some(own), Override::FOREVER, NOW);
         assert_eq!(
-            [CLIENT_A, CLIENT_B].map(|key| admitted(&limiter, 0, key, NOW)),
+            [CLIENT_A, CLIENT_B].map(|key| count_admitted(&limiter, 0, key, NOW)),
             [7, 3],
             "{usual}"
         );
@@ -99,26 +104,29 @@ fn a_runtime_limit_applies_to_one_client_for_every_kind_of_limit() {
 
 #[test]
 fn a_runtime_limit_keeps_the_usage_and_ends_by_itself() {
-    let limiter = limiter(&[(rule("plan", "3/day"), RuleProperties::default())]);
-    assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 3);
-    write(&limiter, CLIENT_A, Some("5/day"), Override::FOREVER, NOW);
-    assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 2);
+    let limiter = build_limiter(&[(parse_rule("plan", "3/day"), RuleProperties::default())]);
+    assert_eq!(count_admitted(&limiter, 0, CLIENT_A, NOW), 3);
+    write_override(&limiter, CLIENT_A, Some("5/day"), Override::FOREVER, NOW);
+    assert_eq!(count_admitted(&limiter, 0, CLIENT_A, NOW), 2);
     let mut limits = Vec::new();
     limiter
         .counters()
         .for_each_live(|_, row| limits.extend(row.limit));
     assert_eq!(limits, [5], "leases use the client's limit");
-    write(&limiter, CLIENT_B, Some("1/day"), NOW.plus(HOUR), NOW);
-    assert_eq!(admitted(&limiter, 0, CLIENT_B, NOW), 1);
-    assert_eq!(admitted(&limiter, 0, CLIENT_B, NOW.plus(HOUR)), 2);
+    write_override(&limiter, CLIENT_B, Some("1/day"), NOW.plus(HOUR), NOW);
+    assert_eq!(count_admitted(&limiter, 0, CLIENT_B, NOW), 1);
+    assert_eq!(count_admitted(&limiter, 0, CLIENT_B, NOW.plus(HOUR)), 2);
 }
 
 #[test]
 fn an_operator_ban_covers_all_tiers_and_counts_nothing() {
-    let rules = [rule("plan", "3/day"), rule("plan/pro", "1/day burst 5")];
-    let limiter = limiter(&rules.map(|rule| (rule, RuleProperties::default())));
-    write(&limiter, CLIENT_A, None, NOW.plus(HOUR), NOW);
-    for charges in [charge(0, CLIENT_A), charge(1, CLIENT_A)] {
+    let rules = [
+        parse_rule("plan", "3/day"),
+        parse_rule("plan/pro", "1/day burst 5"),
+    ];
+    let limiter = build_limiter(&rules.map(|rule| (rule, RuleProperties::default())));
+    write_override(&limiter, CLIENT_A, None, NOW.plus(HOUR), NOW);
+    for charges in [single_charge(0, CLIENT_A), single_charge(1, CLIENT_A)] {
         for decision in [limiter.check(&charges, NOW), limiter.peek(&charges, NOW)] {
             assert_eq!(decision.reason, DenialReason::DenyList);
             assert_eq!(
@@ -130,9 +138,9 @@ fn an_operator_ban_covers_all_tiers_and_counts_nothing() {
         }
     }
     assert_eq!(limiter.bans(NOW).len(), 1);
-    assert_eq!(admitted(&limiter, 0, CLIENT_B, NOW), 3);
+    assert_eq!(count_admitted(&limiter, 0, CLIENT_B, NOW), 3);
     assert_eq!(
-        [0, 1].map(|index| admitted(&limiter, index, CLIENT_A, NOW.plus(HOUR))),
+        [0, 1].map(|index| count_admitted(&limiter, index, CLIENT_A, NOW.plus(HOUR))),
         [3, 5]
     );
 }
@@ -144,25 +152,25 @@ fn a_tier_with_shared_counters_keeps_the_usage_across_reloads() {
         ..RuleProperties::default()
     };
     let rules = [
-        (rule("plan", "3/day"), RuleProperties::default()),
-        (rule("plan/pro", "5/day"), shares),
+        (parse_rule("plan", "3/day"), RuleProperties::default()),
+        (parse_rule("plan/pro", "5/day"), shares),
     ];
-    let limiter = limiter(&rules);
-    assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 3);
+    let limiter = build_limiter(&rules);
+    assert_eq!(count_admitted(&limiter, 0, CLIENT_A, NOW), 3);
     limiter.set_rules(rules.map(|(rule, _)| rule).into(), NOW);
-    assert_eq!(admitted(&limiter, 1, CLIENT_A, NOW), 2);
+    assert_eq!(count_admitted(&limiter, 1, CLIENT_A, NOW), 2);
     assert_eq!(
-        [1, 0].map(|index| admitted(&limiter, index, CLIENT_B, NOW)),
+        [1, 0].map(|index| count_admitted(&limiter, index, CLIENT_B, NOW)),
         [5, 0]
     );
 }
 
 #[test]
 fn a_report_that_starts_during_a_window_keeps_it_until_the_next_one_ends() {
-    let plan = rule("plan", "3/hour");
-    let limiter = limiter(&[(plan.clone(), RuleProperties::default())]);
+    let plan = parse_rule("plan", "3/hour");
+    let limiter = build_limiter(&[(plan.clone(), RuleProperties::default())]);
     let mut replication = Replication::new(
-        replica(0),
+        replica_id(0),
         Arc::clone(limiter.counters()),
         ReplicationConfig::default(),
         0,
@@ -172,7 +180,7 @@ fn a_report_that_starts_during_a_window_keeps_it_until_the_next_one_ends() {
         window: Period::Hour.window_at(NOW),
         key: CLIENT_A,
     };
-    assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 3);
+    assert_eq!(count_admitted(&limiter, 0, CLIENT_A, NOW), 3);
     let mut is_kept_after = |minutes: u64| {
         let monotonic = Duration::from_secs(60 * minutes);
         replication.handle_timeout(Now {
@@ -192,19 +200,19 @@ fn a_report_that_starts_during_a_window_keeps_it_until_the_next_one_ends() {
 fn a_credential_is_never_replicated_or_sent_to_a_peer() {
     let secret = Rule {
         count_by: "header:x-api-key".parse().unwrap(),
-        ..rule("plan", "1/day")
+        ..parse_rule("plan", "1/day")
     };
-    let limiter = limiter(&[(secret.clone(), WITH_USAGE_REPORTS)]);
+    let limiter = build_limiter(&[(secret.clone(), WITH_USAGE_REPORTS)]);
     let (clients, identity) = (limiter.clients(), Identity::Header(b"secret"));
     limiter.names().record(CLIENT_A, &identity);
     clients.track_client(0, CLIENT_A, &identity, NOW);
-    admitted(&limiter, 0, CLIENT_A, NOW);
+    count_admitted(&limiter, 0, CLIENT_A, NOW);
     clients.replicate_denied_name(
-        &limiter.check(&charge(0, CLIENT_A), NOW),
-        &charge(0, CLIENT_A),
+        &limiter.check(&single_charge(0, CLIENT_A), NOW),
+        &single_charge(0, CLIENT_A),
         NOW,
     );
-    clients.hand_off_names(NOW);
+    clients.replicate_heavy_client_names(NOW);
     let question = SurveyQuery {
         keys: vec![(tier_id(&secret).0, CLIENT_A.0)],
         ..SurveyQuery::default()
@@ -212,20 +220,20 @@ fn a_credential_is_never_replicated_or_sent_to_a_peer() {
     assert_eq!(
         (
             clients.replicated_name(CLIENT_A),
-            clients.answer_query(&question, NOW).names
+            clients.answer_query(&question, NOW).key_names
         ),
         (None, Vec::new())
     );
 }
 
-pub(super) fn replica(index: usize) -> ReplicaId {
+pub(super) fn replica_id(index: usize) -> ReplicaId {
     ReplicaId {
         node: format!("n{index}").parse().unwrap(),
         generation: Generation(1),
     }
 }
 
-fn address(index: usize) -> SocketAddr {
+fn node_address(index: usize) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], index as u16))
 }
 
@@ -253,16 +261,16 @@ impl Network {
         }
     }
 
-    fn join(&mut self) {
-        let limiter = limiter(&[(rule("plan", "3/day"), WITH_USAGE_REPORTS)]);
-        let sync = ClientSync::new(&replica(self.nodes.len()), Arc::clone(&limiter), 500);
+    fn add_node(&mut self) {
+        let limiter = build_limiter(&[(parse_rule("plan", "3/day"), WITH_USAGE_REPORTS)]);
+        let sync = ClientSync::new(&replica_id(self.nodes.len()), Arc::clone(&limiter), 500);
         self.nodes.push((limiter, sync));
         let count = self.nodes.len();
         for (me, (_, sync)) in self.nodes.iter_mut().enumerate() {
             let peers = (0..count).filter(|peer| *peer != me);
             sync.set_peers(
                 peers
-                    .map(|peer| SyncPeer::new(&replica(peer), address(peer)))
+                    .map(|peer| SyncPeer::new(&replica_id(peer), node_address(peer)))
                     .collect(),
                 self.now,
             );
@@ -270,7 +278,7 @@ impl Network {
     }
 
     /// Advances by 20 ms. Returns the number of messages sent.
-    fn step(&mut self) -> usize {
+    fn advance_and_count_sent(&mut self) -> usize {
         self.now.monotonic += Duration::from_millis(20);
         self.now.wall = NOW.plus(self.now.monotonic);
         for (from, to, bytes) in std::mem::take(&mut self.in_transit) {
@@ -278,7 +286,7 @@ impl Network {
                 0 | 1 => {}
                 2 | 3 => self.in_transit.push((from, to, bytes)),
                 _ => drop(self.nodes[usize::from(to.port())].1.handle_message(
-                    address(from),
+                    node_address(from),
                     &bytes,
                     self.now,
                 )),
@@ -287,8 +295,8 @@ impl Network {
         let (delayed, context) = (
             self.in_transit.len(),
             SyncContext {
-                is_encrypted: self.is_encrypted,
-                is_ready: true,
+                is_gossip_encrypted: self.is_encrypted,
+                is_node_ready: true,
                 is_leaving: false,
             },
         );
@@ -306,7 +314,11 @@ impl Network {
     fn run_until_idle(&mut self) {
         let mut quiet = 0;
         while quiet < 150 {
-            quiet = if self.step() == 0 { quiet + 1 } else { 0 };
+            quiet = if self.advance_and_count_sent() == 0 {
+                quiet + 1
+            } else {
+                0
+            };
             assert!(
                 self.now.monotonic < Duration::from_secs(300),
                 "the nodes keep sending"
@@ -315,11 +327,11 @@ impl Network {
         assert!(
             self.nodes
                 .iter()
-                .all(|(_, sync)| sync.is_acknowledged() && sync.is_caught_up(self.now))
+                .all(|(_, sync)| sync.are_all_records_acked() && sync.is_caught_up(self.now))
         );
     }
 
-    fn state_of(&self, node: usize) -> Vec<(Option<Override>, Option<String>)> {
+    fn overrides_and_names(&self, node: usize) -> Vec<(Option<Override>, Option<String>)> {
         let limiter = &self.nodes[node].0;
         let (clients, family) = (limiter.clients(), family_id(&limiter.rules()[0]));
         let state = |key| {
@@ -336,10 +348,10 @@ impl Network {
 fn all_nodes_converge_despite_loss_and_joins_and_then_fall_silent() {
     for (seed, size) in [(1, 2), (2, 3), (3, 5), (4, 12)] {
         let mut network = Network::new(seed, true);
-        network.join();
+        network.add_node();
         for step in 0..400 {
             if step % 30 == 29 && network.nodes.len() < size {
-                network.join();
+                network.add_node();
             }
             let (random, now) = (&mut network.random, network.now.wall);
             let limiter = &network.nodes[random.random_range(0..network.nodes.len())].0;
@@ -348,7 +360,7 @@ fn all_nodes_converge_despite_loss_and_joins_and_then_fall_silent() {
             } else {
                 Override::FOREVER
             };
-            write(
+            write_override(
                 limiter,
                 KeyHash(random.random_range(0..20)),
                 Some(&format!("{}/day", step + 1)),
@@ -361,15 +373,15 @@ fn all_nodes_converge_despite_loss_and_joins_and_then_fall_silent() {
                 &Identity::Claim(&format!("name {}", step / 2)),
                 now,
             );
-            network.step();
+            network.advance_and_count_sent();
         }
         network.run_until_idle();
-        let first = network.state_of(0);
+        let first = network.overrides_and_names(0);
         assert!(
             first.iter().all(|(_, name)| name.is_some()) && first.iter().any(|(limit, _)| limit.is_some())
         );
         assert!(
-            (1..size).all(|node| network.state_of(node) == first),
+            (1..size).all(|node| network.overrides_and_names(node) == first),
             "seed {seed}"
         );
     }
@@ -378,8 +390,8 @@ fn all_nodes_converge_despite_loss_and_joins_and_then_fall_silent() {
 #[test]
 fn unencrypted_gossip_carries_limits_without_names() {
     let mut network = Network::new(1, false);
-    network.join();
-    write(
+    network.add_node();
+    write_override(
         &network.nodes[0].0,
         CLIENT_A,
         Some("5/day"),
@@ -390,11 +402,16 @@ fn unencrypted_gossip_carries_limits_without_names() {
         .0
         .clients()
         .track_client(0, CLIENT_B, &Identity::Claim("name"), NOW);
-    network.join();
+    network.add_node();
     assert!(!network.nodes[1].1.is_caught_up(network.now));
     network.run_until_idle();
-    assert_eq!(admitted(&network.nodes[1].0, 0, CLIENT_A, NOW), 5);
-    assert!(network.state_of(1).iter().all(|(_, name)| name.is_none()));
+    assert_eq!(count_admitted(&network.nodes[1].0, 0, CLIENT_A, NOW), 5);
+    assert!(
+        network
+            .overrides_and_names(1)
+            .iter()
+            .all(|(_, name)| name.is_none())
+    );
 }
 
 proptest! {
@@ -403,8 +420,8 @@ proptest! {
         let profiles = values.map(|(since_millis, current, expires_millis, name)| ClientProfile {
             client: ClientId::new(RuleId(1), CLIENT_A),
             name,
-            tier: TierHistory { since_millis, current, previous: 0 },
-            expires_millis,
+            tier: TierHistory { changed_at_millis: since_millis, current, previous_tier_id: 0 },
+            expires_at_millis: expires_millis,
         });
         let merged = |order: [usize; 4]| {
             let all = order.map(|at| profiles[at].clone()).into_iter();
@@ -415,9 +432,9 @@ proptest! {
 
     #[test]
     fn no_bytes_from_a_peer_cause_a_panic(stream in 0..4_u8, bytes in prop::collection::vec(prop_oneof![0..4_u8, any::<u8>()], 0..64)) {
-        let limiter = limiter(&[(rule("plan", "3/day"), WITH_USAGE_REPORTS)]);
-        let _ = limiter.clients().restore(stream, &bytes, NOW);
-        let exported = limiter.clients().export(|_, batch| batch.first().map(drop).ok_or(()));
+        let limiter = build_limiter(&[(parse_rule("plan", "3/day"), WITH_USAGE_REPORTS)]);
+        let _ = limiter.clients().restore_records(stream, &bytes, NOW);
+        let exported = limiter.clients().export_records(|_, batch| batch.first().map(drop).ok_or(()));
         prop_assert!(exported.is_ok());
         SurveyQuery::decode(&bytes).inspect(|question| drop(limiter.clients().answer_query(question, NOW)));
         let _ = PeerReply::decode(&bytes);

@@ -11,25 +11,25 @@ use smallvec::SmallVec;
 
 use super::state::RequestContext;
 use crate::decide::decision::{Charge, Decision, Outcome};
-use crate::decide::denial::unused_lease;
+use crate::decide::denial::unused_lease_hits;
 use crate::decide::rules::non_window::PoolEntry;
 use crate::decide::waiting::{WaitHandle, WakeReason};
-use crate::table::tokens::Shortfall;
+use crate::table::tokens::TokenShortfall;
 
 /// A request's tentative position in the queues for its leases.
 #[derive(Debug, Default)]
-pub(super) struct LeaseTicket {
+pub(super) struct LeaseQueueTicket {
     pub(super) handle: Option<WaitHandle<'static>>,
 }
 
-impl LeaseTicket {
+impl LeaseQueueTicket {
     /// Waits until the leases cover the request, or a window denies it. While this is pending, the caller wakes replication.
     pub(super) fn poll(&mut self, request: RequestContext<'_>) -> Poll<Option<Decision>> {
         let RequestContext { limiter, table, .. } = request;
         let counters = limiter.counters();
         let is_own = |charge: &Charge| {
             let rule = table.rules.get(charge.rule);
-            rule.is_some_and(|rule| !weir_rules::has_service_key(rule))
+            rule.is_some_and(|rule| !weir_rules::has_non_client_key(rule))
         };
         let own: SmallVec<[Charge; 2]> = request.charges.iter().copied().filter(is_own).collect();
         let checks = table.window_checks(&own, counters.lead());
@@ -39,17 +39,17 @@ impl LeaseTicket {
         loop {
             let leases = checks
                 .iter()
-                .filter_map(|check| unused_lease(check, counters, request.now.wall));
-            let (rows, unused): (SmallVec<[Shortfall; 2]>, SmallVec<[u64; 2]>) = leases.unzip();
+                .filter_map(|check| unused_lease_hits(check, counters, request.now.wall));
+            let (rows, unused): (SmallVec<[TokenShortfall; 2]>, SmallVec<[u64; 2]>) = leases.unzip();
             let is_new = self.handle.as_ref().is_none_or(|handle| !handle.is_for(&rows));
             if is_new {
-                self.handle = limiter.waiting().enter_tentative(&rows);
+                self.handle = limiter.waiting().enqueue_tentative(&rows);
             }
             let Some(handle) = &mut self.handle else {
                 return Poll::Ready(None);
             };
             let mut leases = rows.iter().zip(unused);
-            if leases.all(|(shortfall, unused)| handle.is_covered(shortfall, unused)) {
+            if leases.all(|(shortfall, unused)| handle.is_covered_by_lease(shortfall, unused)) {
                 return Poll::Ready(None);
             }
             let decision = request.peek_windows();
@@ -61,7 +61,7 @@ impl LeaseTicket {
             match std::task::ready!(Pin::new(&mut *handle).poll(&mut Context::from_waker(request.waker))) {
                 WakeReason::Retry => {}
                 WakeReason::Exhausted => {
-                    return Poll::Ready(handle.denied_by().and_then(|row| request.denial_by(row)));
+                    return Poll::Ready(handle.denied_by().and_then(|row| request.denial_by_row(row)));
                 }
             }
         }

@@ -27,14 +27,14 @@ use super::limiter::Limiter;
 use super::rules::compiled::RuleTable;
 use crate::lease::pool::Permit;
 use stage::{AdmissionStage, PoolPlan};
-use state::{AdmissionState, LeaseStatus, RequestContext};
+use state::{AdmissionState, LeaseEnforcement, RequestContext};
 use transitions::StageRunner;
 use windows::WindowWait;
 
 pub use self::state::{AdmissionEnd, WaitLimits};
 
 /// After a stall, waiting requests check this often whether the node has caught up.
-const STALL_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The state machine of a request that must wait, because its first decision listed rows in [`Decision::short`].
 #[derive(Debug)]
@@ -44,15 +44,15 @@ pub struct Admission {
     pool_plan: Option<Box<PoolPlan>>,
     state: AdmissionState,
     /// The wait after a stall of the node, which suspends any stage.
-    stall_wait: Option<StallWait>,
+    catch_up_wait: Option<NodeCatchUpWait>,
     /// The rule table at the first poll.
     initial_rule_table: Option<Arc<RuleTable>>,
 }
 
 /// A request's wait for the node to catch up after a stall.
 #[derive(Debug)]
-struct StallWait {
-    until: Duration,
+struct NodeCatchUpWait {
+    deadline: Duration,
     /// The time of the next check; `None` once the wait has timed out.
     retry_at: Option<Duration>,
 }
@@ -70,7 +70,7 @@ impl Admission {
             stage,
             pool_plan: plan,
             state: AdmissionState::new(decision, Some(limits)),
-            stall_wait: None,
+            catch_up_wait: None,
             initial_rule_table: None,
         }
     }
@@ -84,7 +84,7 @@ impl Admission {
         now: Now,
         context: &mut Context<'_>,
     ) -> Poll<AdmissionEnd> {
-        if self.awaits_catch_up(limiter, charges, now) {
+        if self.awaits_node_catch_up(limiter, charges, now) {
             return Poll::Pending;
         }
         let table = &limiter.rule_table_for_waiter(self.initial_rule_table.as_ref(), charges);
@@ -110,15 +110,21 @@ impl Admission {
     }
 
     /// Returns whether the request must wait because the node has stalled, so that its leases may be void.
-    fn awaits_catch_up(&mut self, limiter: &Limiter, charges: &[Charge], now: Now) -> bool {
-        let stall = self.stall_wait.take();
+    fn awaits_node_catch_up(&mut self, limiter: &Limiter, charges: &[Charge], now: Now) -> bool {
+        let stall = self.catch_up_wait.take();
         if limiter.is_in_touch(now.wall) || !limiter.relies_on_peers(charges, now.wall) {
             return false;
         }
-        let until = stall.map_or_else(|| now.monotonic + self.state.wait_limits().lease, |it| it.until);
+        let until = stall.map_or_else(
+            || now.monotonic + self.state.wait_limits().lease,
+            |it| it.deadline,
+        );
         let waits = now.monotonic < until;
-        let retry_at = waits.then(|| until.min(now.monotonic + STALL_POLL_INTERVAL));
-        self.stall_wait = Some(StallWait { until, retry_at });
+        let retry_at = waits.then(|| until.min(now.monotonic + CATCH_UP_POLL_INTERVAL));
+        self.catch_up_wait = Some(NodeCatchUpWait {
+            deadline: until,
+            retry_at,
+        });
         self.state.wakes_replication |= waits;
         waits
     }
@@ -126,7 +132,7 @@ impl Admission {
     /// Returns the monotonic time at which to poll again if the waker is not woken.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
-        let stalled = self.stall_wait.as_ref().and_then(|stall| stall.retry_at);
+        let stalled = self.catch_up_wait.as_ref().and_then(|stall| stall.retry_at);
         stalled.or_else(|| self.stage.deadline())
     }
 
@@ -138,25 +144,25 @@ impl Admission {
     /// Returns whether the request has been queued for tokens.
     #[must_use]
     pub fn has_waited_for_tokens(&self) -> bool {
-        self.state.waited.for_tokens
+        self.state.wait_history.waited_for_tokens
     }
 
     /// Returns whether the request has been queued for a lease.
     #[must_use]
     pub fn has_waited_for_lease(&self) -> bool {
-        self.state.waited.for_lease
+        self.state.wait_history.waited_for_lease
     }
 
     /// Returns whether the request was decided without the lease that it needed, so that the limit may be exceeded.
     #[must_use]
     pub fn is_unleased(&self) -> bool {
-        self.state.lease_status != LeaseStatus::Enforced
+        self.state.lease_enforcement != LeaseEnforcement::Enforced
     }
 
     /// Returns whether the request has waited in the queue of a rule.
     #[must_use]
     pub fn has_queued(&self) -> bool {
-        self.state.waited.in_rule_queue
+        self.state.wait_history.waited_in_rule_queue
     }
 
     /// Takes the concurrency slots of an admitted request. If they are not taken, dropping the admission releases them.

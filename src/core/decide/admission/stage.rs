@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::lease_place::LeaseTicket;
+use super::lease_place::LeaseQueueTicket;
 use super::state::AdmissionEnd;
 use super::windows::WindowWait;
 use crate::decide::decision::{Charge, WindowState};
@@ -19,7 +19,7 @@ pub(super) enum AdmissionStage {
     /// Waits behind other requests for a window of a rule with a queue.
     Queued(Box<QueueWait>),
     /// Waits at the head of the rule's queue for the window to have room.
-    AwaitWindowRoom {
+    AwaitWindowCapacity {
         until: Duration,
     },
     /// Tries the pools, and then the windows.
@@ -40,8 +40,8 @@ impl AdmissionStage {
     pub(super) fn deadline(&self) -> Option<Duration> {
         match self {
             Self::Start | Self::TryLimits | Self::Done(_) => None,
-            Self::AwaitWindowRoom { until } | Self::AwaitLeases { until } => Some(*until),
-            Self::Queued(wait) => Some(wait.until),
+            Self::AwaitWindowCapacity { until } | Self::AwaitLeases { until } => Some(*until),
+            Self::Queued(wait) => Some(wait.deadline),
             Self::AwaitPool(wait) => Some(wait.retry_at),
             Self::AwaitWindows(wait) => wait.deadline(),
         }
@@ -52,8 +52,8 @@ impl AdmissionStage {
 #[derive(Debug)]
 pub(super) struct QueueWait {
     pub(super) charge: Charge,
-    pub(super) claim: PoolRequest,
-    pub(super) until: Duration,
+    pub(super) queue_head_claim: PoolRequest,
+    pub(super) deadline: Duration,
 }
 
 /// A pending claim on a pool.
@@ -61,8 +61,8 @@ pub(super) struct QueueWait {
 pub(super) struct PoolWait {
     pub(super) claim: PoolRequest,
     /// Whether the request waits in the rule's queue, rather than for the arbiter.
-    pub(super) is_queued: bool,
-    pub(super) until: Duration,
+    pub(super) is_in_rule_queue: bool,
+    pub(super) deadline: Duration,
     /// The time of the next poll; at most `until`.
     pub(super) retry_at: Duration,
 }
@@ -75,14 +75,14 @@ pub(super) struct PoolPlan {
     /// The pools to claim from, in order.
     pub(super) pools: SmallVec<[PlannedPool; 2]>,
     /// The states of the pools that have granted the request.
-    pub(super) granted_states: SmallVec<[WindowState; 2]>,
+    pub(super) granted_pool_states: SmallVec<[WindowState; 2]>,
     pub(super) permit: Permit,
     /// The rule index and the claim that the request holds while it is at the head of that rule's queue.
     pub(super) queue_head_claim: Option<(usize, PoolRequest)>,
     /// The failed attempts at the head of the queue.
-    pub(super) attempts: u32,
+    pub(super) failed_attempt_count: u32,
     /// The position in the lease queues, held from before the first pool that requires it until the windows are decided.
-    pub(super) lease_ticket: Option<LeaseTicket>,
+    pub(super) lease_ticket: Option<LeaseQueueTicket>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -14,14 +14,14 @@ use crate::table::RowRef;
 
 /// The lease wait, as a multiple of the peer timeout. It allows for this node and then the next arbiter to time out on a failed
 /// arbiter, plus the round trips.
-const LEASE_WAIT_FACTOR: u32 = 3;
+const PEER_TIMEOUTS_PER_LEASE_WAIT: u32 = 3;
 
 /// The longest waits of a request. Zero disables a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WaitLimits {
-    pub(super) tokens: Duration,
+    pub(super) token_wait_max: Duration,
     pub(super) lease: Duration,
-    pub(super) has_queues: bool,
+    pub(super) allows_rule_queues: bool,
 }
 
 impl WaitLimits {
@@ -30,9 +30,9 @@ impl WaitLimits {
     pub const CAP: Duration = weir_rules::PEER_WAIT_MAX;
 
     const NONE: Self = Self {
-        tokens: Duration::ZERO,
+        token_wait_max: Duration::ZERO,
         lease: Duration::ZERO,
-        has_queues: false,
+        allows_rule_queues: false,
     };
 
     /// Creates limits with a wait of up to `tokens` in bounded mode. The wait for a lease follows the round-trip time, up to
@@ -40,9 +40,9 @@ impl WaitLimits {
     #[must_use]
     pub fn new(tokens: Duration, lease: Duration) -> Self {
         Self {
-            tokens,
+            token_wait_max: tokens,
             lease,
-            has_queues: false,
+            allows_rule_queues: false,
         }
     }
 
@@ -50,7 +50,7 @@ impl WaitLimits {
     #[must_use]
     pub fn with_queues(self) -> Self {
         Self {
-            has_queues: true,
+            allows_rule_queues: true,
             ..self
         }
     }
@@ -58,7 +58,7 @@ impl WaitLimits {
     /// Returns a wait for tokens that follows the round-trip time: `base` on a local network.
     #[must_use]
     pub fn for_tokens(base: Duration, round_trip: Duration) -> Duration {
-        weir_rules::token_wait(base, round_trip)
+        weir_rules::token_wait_timeout(base, round_trip)
     }
 }
 
@@ -79,7 +79,7 @@ pub enum AdmissionEnd {
 
 /// Whether leases still apply to the request. The status only advances to later variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum LeaseStatus {
+pub(super) enum LeaseEnforcement {
     Enforced,
     /// A wait for an arbiter has timed out.
     TimedOut,
@@ -89,10 +89,10 @@ pub(super) enum LeaseStatus {
 
 /// The queues that a request has waited in.
 #[derive(Debug, Default)]
-pub(super) struct WaitFlags {
-    pub(super) for_tokens: bool,
-    pub(super) for_lease: bool,
-    pub(super) in_rule_queue: bool,
+pub(super) struct WaitHistory {
+    pub(super) waited_for_tokens: bool,
+    pub(super) waited_for_lease: bool,
+    pub(super) waited_in_rule_queue: bool,
     /// Whether the request has used its one deadline extension after a stall.
     was_deadline_extended: bool,
 }
@@ -104,8 +104,8 @@ pub(super) struct AdmissionState {
     pub(super) wait_limits: Option<WaitLimits>,
     /// The latest decision.
     pub(super) decision: Decision,
-    pub(super) lease_status: LeaseStatus,
-    pub(super) waited: WaitFlags,
+    pub(super) lease_enforcement: LeaseEnforcement,
+    pub(super) wait_history: WaitHistory,
     pub(super) wakes_replication: bool,
 }
 
@@ -114,8 +114,8 @@ impl AdmissionState {
         Self {
             wait_limits: limits,
             decision,
-            lease_status: LeaseStatus::Enforced,
-            waited: WaitFlags::default(),
+            lease_enforcement: LeaseEnforcement::Enforced,
+            wait_history: WaitHistory::default(),
             wakes_replication: false,
         }
     }
@@ -131,35 +131,36 @@ impl AdmissionState {
 
     /// Returns the [`AdmissionEnd`] to report if the request is admitted.
     pub(super) fn outcome_if_admitted(&self) -> AdmissionEnd {
-        match self.lease_status {
-            LeaseStatus::Enforced => AdmissionEnd::Served,
-            LeaseStatus::TimedOut | LeaseStatus::Ignored => AdmissionEnd::TimedOut,
+        match self.lease_enforcement {
+            LeaseEnforcement::Enforced => AdmissionEnd::Served,
+            LeaseEnforcement::TimedOut | LeaseEnforcement::Ignored => AdmissionEnd::TimedOut,
         }
     }
 
     /// Returns the longest wait for an arbiter.
-    pub(super) fn lease_wait(&self, limiter: &Limiter) -> Duration {
-        (peer_timeout(limiter.counters().round_trip()) * LEASE_WAIT_FACTOR).min(self.wait_limits().lease)
+    pub(super) fn lease_wait_max(&self, limiter: &Limiter) -> Duration {
+        (peer_timeout(limiter.counters().round_trip()) * PEER_TIMEOUTS_PER_LEASE_WAIT)
+            .min(self.wait_limits().lease)
     }
 
     /// Returns whether the lease wait is long enough for a healthy arbiter to reply. A shorter, configured wait often times
     /// out.
-    pub(super) fn has_full_lease_wait(&self, limiter: &Limiter) -> bool {
+    pub(super) fn is_lease_wait_sufficient(&self, limiter: &Limiter) -> bool {
         self.wait_limits().lease >= peer_timeout(limiter.counters().round_trip())
     }
 
     /// Handles an expired wait for an arbiter. If this node stalled, returns a later deadline, at most once per request.
     /// Otherwise records the timeout.
-    pub(super) fn extend_or_time_out(
+    pub(super) fn extend_or_expire_lease_wait(
         &mut self,
         RequestContext { limiter, now, .. }: RequestContext<'_>,
     ) -> Option<Duration> {
         let since_stall = now.wall.since(limiter.counters().pulse().resumed_at());
-        let left = self.lease_wait(limiter).saturating_sub(since_stall);
-        if !left.is_zero() && !std::mem::replace(&mut self.waited.was_deadline_extended, true) {
+        let left = self.lease_wait_max(limiter).saturating_sub(since_stall);
+        if !left.is_zero() && !std::mem::replace(&mut self.wait_history.was_deadline_extended, true) {
             return Some(now.monotonic + left);
         }
-        self.lease_status = self.lease_status.max(LeaseStatus::TimedOut);
+        self.lease_enforcement = self.lease_enforcement.max(LeaseEnforcement::TimedOut);
         limiter.counters().record_lease_timeout(now.wall);
         None
     }
@@ -177,9 +178,9 @@ pub(super) struct RequestContext<'a> {
 
 impl RequestContext<'_> {
     /// Returns the denial by the exhausted `row`, if the request still counts in it.
-    pub(super) fn denial_by(self, row: RowRef) -> Option<Decision> {
+    pub(super) fn denial_by_row(self, row: RowRef) -> Option<Decision> {
         self.limiter
-            .denial_by(self.table, self.charges, row, self.now.wall)
+            .denial_by_row(self.table, self.charges, row, self.now.wall)
     }
 
     pub(super) fn check_windows(self, scope: LeaseScope) -> Decision {

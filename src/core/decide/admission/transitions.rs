@@ -10,10 +10,10 @@ use std::time::Duration;
 use weir_rules::Now;
 
 use super::stage::{AdmissionStage, PlannedPool, PoolPlan, PoolWait, QueueWait};
-use super::state::{AdmissionEnd, AdmissionState, LeaseStatus, RequestContext};
+use super::state::{AdmissionEnd, AdmissionState, LeaseEnforcement, RequestContext};
 use super::windows::WindowWait;
 use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
-use crate::decide::rules::non_window::{ExtraLimits, PoolEntry};
+use crate::decide::rules::non_window::{NonWindowLimits, PoolEntry};
 use crate::lease::pool::{PoolRequest, QueueLimit, RequestState, WaitPolicy};
 use crate::lease::window::participants::LeaseScope;
 
@@ -23,7 +23,7 @@ const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const QUEUE_SLEEP_MAX: Duration = Duration::from_millis(250);
 /// Queued requests retry at a random time within this many round trips. Otherwise the requests on the arbiter's node would
 /// always win.
-const JITTER_ROUND_TRIPS: u32 = 4;
+const RETRY_JITTER_ROUND_TRIPS: u32 = 4;
 
 /// The next stage, and whether the current poll continues with it.
 type NextStage = ControlFlow<AdmissionStage, AdmissionStage>;
@@ -42,12 +42,14 @@ impl StageRunner<'_> {
             let next = match stage {
                 AdmissionStage::Start => self.start(),
                 AdmissionStage::Queued(wait) => self.poll_queue(wait),
-                AdmissionStage::AwaitWindowRoom { until } if self.request.now.monotonic < until => {
+                AdmissionStage::AwaitWindowCapacity { until } if self.request.now.monotonic < until => {
                     Break(stage)
                 }
-                AdmissionStage::AwaitWindowRoom { .. } | AdmissionStage::TryLimits => self.try_limits(),
+                AdmissionStage::AwaitWindowCapacity { .. } | AdmissionStage::TryLimits => self.try_limits(),
                 AdmissionStage::AwaitLeases { until } => self.poll_leases(until),
-                AdmissionStage::AwaitPool(wait) => self.poll_pool(wait.claim, wait.until, wait.is_queued),
+                AdmissionStage::AwaitPool(wait) => {
+                    self.poll_pool(wait.claim, wait.deadline, wait.is_in_rule_queue)
+                }
                 AdmissionStage::AwaitWindows(wait) => self.poll_windows(wait),
                 AdmissionStage::Done(_) => Break(stage),
             };
@@ -67,7 +69,7 @@ impl StageRunner<'_> {
         }
         let mut busy = None;
         for charge in charges {
-            let Some(extra) = table.extra_limits(charge.rule) else {
+            let Some(extra) = table.non_window_limits(charge.rule) else {
                 continue;
             };
             if let Some(state) = extra.active_ban(counters, charge, now) {
@@ -79,8 +81,8 @@ impl StageRunner<'_> {
             self.plan.pools.extend(planned);
             let has_windows = !table.windows(charge.rule).is_empty();
             let uses_queue =
-                has_windows && queue.is_some() || self.with_remaining_wait(extra.response_queue).is_some();
-            let queue_head = || extra.queue_head_id(charge.key);
+                has_windows && queue.is_some() || self.with_remaining_wait(extra.refund_wait_queue).is_some();
+            let queue_head = || extra.queue_head_pool_id(charge.key);
             if uses_queue && queue_head().status(counters, 1, now).slots_used > 0 {
                 busy = busy.or(Some(charge));
             }
@@ -101,19 +103,19 @@ impl StageRunner<'_> {
     // The queues of windows.
 
     /// Returns the queue of the rule at `index` with the remaining wait, if this request may use it.
-    fn queue_of(&self, index: usize) -> Option<QueueLimit> {
-        self.with_remaining_wait(self.request.table.extra_limits(index)?.queue)
+    fn rule_queue_limit(&self, index: usize) -> Option<QueueLimit> {
+        self.with_remaining_wait(self.request.table.non_window_limits(index)?.queue)
     }
 
-    /// Like [`StageRunner::queue_of`], but prefers the longer queue for requests that wait for the responses to other requests.
-    fn longest_queue_of(&self, index: usize) -> Option<QueueLimit> {
-        let extra = self.request.table.extra_limits(index)?;
-        self.with_remaining_wait(extra.response_queue)
+    /// Like [`StageRunner::rule_queue_limit`], but prefers the longer queue for requests that wait for the responses to other requests.
+    fn longest_rule_queue_limit(&self, index: usize) -> Option<QueueLimit> {
+        let extra = self.request.table.non_window_limits(index)?;
+        self.with_remaining_wait(extra.refund_wait_queue)
             .or_else(|| self.with_remaining_wait(extra.queue))
     }
 
     fn with_remaining_wait(&self, queue: Option<QueueLimit>) -> Option<QueueLimit> {
-        let queue = queue.filter(|_| self.state.wait_limits().has_queues)?;
+        let queue = queue.filter(|_| self.state.wait_limits().allows_rule_queues)?;
         let waited = self.request.now.monotonic - self.plan.started_at;
         let wait_max = queue.wait_max.saturating_sub(waited);
         (!wait_max.is_zero()).then_some(QueueLimit { wait_max, ..queue })
@@ -123,9 +125,9 @@ impl StageRunner<'_> {
     fn join_queue(&mut self, charge: Charge) -> NextStage {
         let RequestContext { limiter, now, .. } = self.request;
         self.plan.queue_head_claim = None;
-        let joined = self.longest_queue_of(charge.rule).and_then(|queue| {
-            let extra = self.request.table.extra_limits(charge.rule)?;
-            let head = extra.queue_head_id(charge.key);
+        let joined = self.longest_rule_queue_limit(charge.rule).and_then(|queue| {
+            let extra = self.request.table.non_window_limits(charge.rule)?;
+            let head = extra.queue_head_pool_id(charge.key);
             let behind_first = WaitPolicy::InQueue(QueueLimit {
                 requests_max: queue.requests_max - 1,
                 ..queue
@@ -134,8 +136,8 @@ impl StageRunner<'_> {
             let until = now.monotonic + queue.wait_max;
             Some(AdmissionStage::Queued(Box::new(QueueWait {
                 charge,
-                claim,
-                until,
+                queue_head_claim: claim,
+                deadline: until,
             })))
         });
         joined.map_or_else(|| self.deny_queued(&charge), Continue)
@@ -143,13 +145,13 @@ impl StageRunner<'_> {
 
     fn poll_queue(&mut self, mut wait: Box<QueueWait>) -> NextStage {
         let RequestContext { now, waker, .. } = self.request;
-        match wait.claim.poll(waker, now.wall) {
+        match wait.queue_head_claim.poll(waker, now.wall) {
             RequestState::Granted => {
-                self.plan.queue_head_claim = Some((wait.charge.rule, wait.claim));
+                self.plan.queue_head_claim = Some((wait.charge.rule, wait.queue_head_claim));
                 Continue(AdmissionStage::TryLimits)
             }
-            RequestState::Waiting(_) if now.monotonic < wait.until => {
-                self.state.waited.in_rule_queue = true;
+            RequestState::Waiting(_) if now.monotonic < wait.deadline => {
+                self.state.wait_history.waited_in_rule_queue = true;
                 Break(AdmissionStage::Queued(wait))
             }
             _ => self.deny_queued(&wait.charge),
@@ -160,13 +162,13 @@ impl StageRunner<'_> {
     fn deny_queued(&mut self, charge: &Charge) -> NextStage {
         let (counters, now) = (self.request.limiter.counters(), self.request.now.wall);
         let mut decision = self.request.peek_windows();
-        let extra = self.request.table.extra_limits(charge.rule);
+        let extra = self.request.table.non_window_limits(charge.rule);
         let is_own = |state: &WindowState| state.rule == charge.rule;
-        if let Some(bucket) = extra.and_then(ExtraLimits::bucket)
+        if let Some(bucket) = extra.and_then(NonWindowLimits::bucket)
             && !decision.windows.iter().any(is_own)
         {
             let status = bucket.for_key(charge.key).status(counters, 0, now);
-            let state = bucket.state(charge.rule, status, true, now);
+            let state = bucket.to_window_state(charge.rule, status, true, now);
             decision.windows.push(state);
         }
         if decision.outcome == Outcome::Admitted
@@ -174,7 +176,7 @@ impl StageRunner<'_> {
         {
             // The remaining hits are reserved for the queued requests.
             decision.outcome = Outcome::Denied { window };
-            if extra.is_some_and(|extra| extra.response_queue.is_some()) {
+            if extra.is_some_and(|extra| extra.refund_wait_queue.is_some()) {
                 decision.reason = DenialReason::InFlight;
             }
             decision.windows[window].remaining = 0;
@@ -198,43 +200,43 @@ impl StageRunner<'_> {
 
     /// Claims from the next pool, or checks the windows after the last one.
     fn claim_next_pool(&mut self) -> NextStage {
-        let at = self.plan.granted_states.len();
+        let at = self.plan.granted_pool_states.len();
         let Some(&PlannedPool { charge, pool, .. }) = self.plan.pools.get(at) else {
             return self.check_windows();
         };
         // The rule may have changed while the request waited for an earlier pool.
-        let Some(pool) = self.current_pool(&charge, pool) else {
+        let Some(pool) = self.pool_in_current_rule(&charge, pool) else {
             self.plan.pools.remove(at);
             return self.claim_next_pool();
         };
         self.plan.pools[at].pool = pool;
         let RequestContext { limiter, now, .. } = self.request;
-        let queue = self.queue_of(charge.rule);
+        let queue = self.rule_queue_limit(charge.rule);
         if queue.is_some() {
             self.plan.lease_ticket = None;
         } else if self.state.wait_limits.is_some()
             && self.plan.lease_ticket.is_none()
             && self.request.needs_leases_before_pool(&charge, pool)
         {
-            let until = now.monotonic + self.state.lease_wait(limiter);
+            let until = now.monotonic + self.state.lease_wait_max(limiter);
             return Continue(AdmissionStage::AwaitLeases { until });
         }
         let (wait, time) = match queue {
             Some(queue) => (WaitPolicy::InQueue(queue), queue.wait_max),
             None if self.state.wait_limits().lease.is_zero() => (WaitPolicy::Never, Duration::ZERO),
-            None => (WaitPolicy::ForArbiter, self.state.lease_wait(limiter)),
+            None => (WaitPolicy::ForArbiter, self.state.lease_wait_max(limiter)),
         };
         let (counters, own) = (limiter.counters(), pool.for_key(charge.key));
         let Some(claim) = PoolRequest::new(counters, own, pool.cost(&charge), wait, now.wall) else {
-            let state = pool.state(charge.rule, own.status(counters, 0, now.wall), true, now.wall);
+            let state = pool.to_window_state(charge.rule, own.status(counters, 0, now.wall), true, now.wall);
             return self.deny_by_pool(state, DenialReason::Overflow);
         };
         self.poll_pool(claim, now.monotonic + time, queue.is_some())
     }
 
     /// Returns the pool that replaces `planned` in the current version of the rule of `charge`.
-    fn current_pool(&self, charge: &Charge, planned: PoolEntry) -> Option<PoolEntry> {
-        let extra = self.request.table.extra_limits(charge.rule)?;
+    fn pool_in_current_rule(&self, charge: &Charge, planned: PoolEntry) -> Option<PoolEntry> {
+        let extra = self.request.table.non_window_limits(charge.rule)?;
         let mut pools = extra.pools_of(self.request.limiter.counters(), charge.key, self.request.now.wall);
         pools.find(|pool| pool.shape.is_bucket() == planned.shape.is_bucket())
     }
@@ -243,7 +245,10 @@ impl StageRunner<'_> {
         match self.plan.lease_ticket.get_or_insert_default().poll(self.request) {
             Poll::Ready(Some(denial)) => self.queue_or_deny(denial),
             Poll::Pending if self.request.now.monotonic < until => {
-                (self.state.wakes_replication, self.state.waited.for_lease) = (true, true);
+                (
+                    self.state.wakes_replication,
+                    self.state.wait_history.waited_for_lease,
+                ) = (true, true);
                 Break(AdmissionStage::AwaitLeases { until })
             }
             _ => self.claim_next_pool(),
@@ -253,8 +258,8 @@ impl StageRunner<'_> {
     /// Polls the `claim` on the next pool. Allocates only if the request must wait.
     fn poll_pool(&mut self, mut claim: PoolRequest, mut until: Duration, mut is_queued: bool) -> NextStage {
         let RequestContext { limiter, now, .. } = self.request;
-        let PlannedPool { charge, pool, .. } = self.plan.pools[self.plan.granted_states.len()];
-        let current = self.current_pool(&charge, pool);
+        let PlannedPool { charge, pool, .. } = self.plan.pools[self.plan.granted_pool_states.len()];
+        let current = self.pool_in_current_rule(&charge, pool);
         if current.is_some_and(|it| it.id != pool.id) {
             // The bucket has been reconfigured in other units.
             drop(claim);
@@ -267,30 +272,30 @@ impl StageRunner<'_> {
             }
             if std::mem::take(&mut is_queued) {
                 claim.leave_queue(now.wall);
-                until = now.monotonic + self.state.lease_wait(limiter);
-            } else if let Some(later) = self.state.extend_or_time_out(self.request) {
+                until = now.monotonic + self.state.lease_wait_max(limiter);
+            } else if let Some(later) = self.state.extend_or_expire_lease_wait(self.request) {
                 until = later;
             } else {
-                let is_overdue = self.state.has_full_lease_wait(limiter);
+                let is_overdue = self.state.is_lease_wait_sufficient(limiter);
                 claim.decide_without_lease(is_overdue, now.wall);
                 if !is_overdue {
-                    self.state.lease_status = LeaseStatus::Ignored;
+                    self.state.lease_enforcement = LeaseEnforcement::Ignored;
                 }
             }
         };
-        self.state.wakes_replication |= claim.take_wake_flag();
+        self.state.wakes_replication |= claim.take_replication_wake_flag();
         let is_denied = progress == RequestState::Denied;
-        let state = pool.state(charge.rule, claim.status(), is_denied, now.wall);
+        let state = pool.to_window_state(charge.rule, claim.status(), is_denied, now.wall);
         match progress {
             RequestState::Granted => {
-                self.plan.granted_states.push(state);
+                self.plan.granted_pool_states.push(state);
                 self.plan.permit.push(claim);
                 self.claim_next_pool()
             }
             RequestState::Denied => {
                 // Under a rule that refunds most holds, the request waits for the in-flight requests that hold the tokens.
-                let extra = self.request.table.extra_limits(charge.rule);
-                let awaits_refunds = extra.is_some_and(|extra| extra.response_queue.is_some());
+                let extra = self.request.table.non_window_limits(charge.rule);
+                let awaits_refunds = extra.is_some_and(|extra| extra.refund_wait_queue.is_some());
                 let reason = if awaits_refunds && claim.status().fits_without_holds {
                     DenialReason::InFlight
                 } else {
@@ -299,12 +304,12 @@ impl StageRunner<'_> {
                 self.deny_by_pool(state, reason)
             }
             RequestState::Waiting(retry) => {
-                self.state.waited.in_rule_queue |= is_queued;
-                self.state.waited.for_lease |= !is_queued;
+                self.state.wait_history.waited_in_rule_queue |= is_queued;
+                self.state.wait_history.waited_for_lease |= !is_queued;
                 Break(AdmissionStage::AwaitPool(Box::new(PoolWait {
                     claim,
-                    is_queued,
-                    until,
+                    is_in_rule_queue: is_queued,
+                    deadline: until,
                     retry_at: retry.map_or(until, |retry| until.min(now.monotonic + retry)),
                 })))
             }
@@ -349,37 +354,38 @@ impl StageRunner<'_> {
 
     /// Queues a request that a window has denied, if that window has room again before the wait ends. Otherwise finishes.
     fn queue_or_finish(&mut self, end: AdmissionEnd) -> NextStage {
-        let Some((charge, wait)) = self.next_attempt() else {
+        let Some((charge, wait)) = self.next_retry_charge_and_delay() else {
             return self.finish(end);
         };
         self.state.wakes_replication |= self.plan.permit.release();
-        self.plan.granted_states.clear();
+        self.plan.granted_pool_states.clear();
         self.plan.lease_ticket = None;
         let head = self.plan.queue_head_claim.as_ref();
         if head.is_none_or(|head| head.0 != charge.rule) {
             return self.join_queue(charge);
         }
-        self.state.waited.in_rule_queue = true;
-        self.plan.attempts = self.plan.attempts.saturating_add(1);
+        self.state.wait_history.waited_in_rule_queue = true;
+        self.plan.failed_attempt_count = self.plan.failed_attempt_count.saturating_add(1);
         let until = self.request.now.monotonic + wait;
-        Continue(AdmissionStage::AwaitWindowRoom { until })
+        Continue(AdmissionStage::AwaitWindowCapacity { until })
     }
 
     /// Returns the charge whose queue a denied request uses, and the time until its next attempt.
-    fn next_attempt(&self) -> Option<(Charge, Duration)> {
+    fn next_retry_charge_and_delay(&self) -> Option<(Charge, Duration)> {
         let RequestContext { limiter, now, .. } = self.request;
         let RequestContext { table, charges, .. } = self.request;
         let rule = self.state.decision.denier()?.rule;
         let queue = match self.state.decision.reason {
-            DenialReason::InFlight => self.longest_queue_of(rule)?,
-            _ => self.queue_of(rule)?,
+            DenialReason::InFlight => self.longest_rule_queue_limit(rule)?,
+            _ => self.rule_queue_limit(rule)?,
         };
         let charge = charges.iter().find(|charge| charge.rule == rule)?;
         let wait = limiter.fits_at(table, charges, now.wall).map_or(
-            QUEUE_POLL_INTERVAL.min(Duration::from_millis(1) * self.plan.attempts.saturating_add(1)),
+            QUEUE_POLL_INTERVAL
+                .min(Duration::from_millis(1) * self.plan.failed_attempt_count.saturating_add(1)),
             |at| at.since(now.wall).max(Duration::from_millis(1)),
         );
-        let spread = limiter.counters().round_trip() * JITTER_ROUND_TRIPS;
+        let spread = limiter.counters().round_trip() * RETRY_JITTER_ROUND_TRIPS;
         let jitter = spread.mul_f64(jitter_fraction(now, limiter.counters().lead()));
         (wait < queue.wait_max).then(|| (*charge, (wait.min(QUEUE_SLEEP_MAX) + jitter).min(queue.wait_max)))
     }
@@ -397,15 +403,16 @@ impl StageRunner<'_> {
         let decision = &mut self.state.decision;
         if decision.outcome != Outcome::Admitted {
             self.state.wakes_replication |= self.plan.permit.release();
-            limiter.count_denial(table, charges, decision, now.wall);
+            limiter.count_denial_toward_ban(table, charges, decision, now.wall);
             limiter.extend_retry_after(table, charges, decision, now.wall);
             decision.sort_windows_by(charges);
             return Break(AdmissionStage::Done(end));
         }
-        self.plan.permit.commit();
-        decision.windows.extend(self.plan.granted_states.drain(..));
+        self.plan.permit.commit_tokens();
+        decision.windows.extend(self.plan.granted_pool_states.drain(..));
         decision.sort_windows_by(charges);
-        let is_first = |state: &WindowState| charges.iter().any(|charge| state.is_first_use(charge));
+        let is_first =
+            |state: &WindowState| charges.iter().any(|charge| state.was_pool_unused_before(charge));
         decision.created |= decision.windows.iter().any(is_first);
         Break(AdmissionStage::Done(self.state.outcome_if_admitted()))
     }

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::state::{AdmissionEnd, AdmissionState, LeaseStatus, RequestContext};
+use super::state::{AdmissionEnd, AdmissionState, LeaseEnforcement, RequestContext};
 use crate::decide::decision::Outcome;
 use crate::decide::limiter::Limiter;
 use crate::decide::waiting::{WaitHandle, WakeReason};
@@ -35,8 +35,8 @@ pub(super) struct WindowWait {
     lease_deadline: Option<Duration>,
     token_deadline: Option<Duration>,
     /// Set once no more tokens will arrive: the next decision that lacks tokens is final, with this result.
-    token_outcome: Option<AdmissionEnd>,
-    requeues: u32,
+    outcome_if_tokens_lacking: Option<AdmissionEnd>,
+    requeue_count: u32,
 }
 
 impl WindowWait {
@@ -47,7 +47,7 @@ impl WindowWait {
         request: RequestContext<'_>,
         reserved: Option<&WaitHandle<'_>>,
     ) -> Self {
-        decide(state, request, reserved);
+        recheck_windows(state, request, reserved);
         Self::default()
     }
 
@@ -72,14 +72,14 @@ impl WindowWait {
             } else {
                 AwaitedResource::Tokens
             };
-            let next = match (resource, self.token_outcome) {
+            let next = match (resource, self.outcome_if_tokens_lacking) {
                 (AwaitedResource::Tokens, Some(end)) => WaitStep::End(end),
                 _ if now.monotonic < self.deadline_for(resource, state, request) => {
                     self.wait(resource, state, request, has_decided)
                 }
                 (AwaitedResource::Lease, _) => self.abandon_lease_wait(state, request),
-                (AwaitedResource::Tokens, _) if state.waited.for_tokens => {
-                    self.token_outcome = Some(AdmissionEnd::TimedOut);
+                (AwaitedResource::Tokens, _) if state.wait_history.waited_for_tokens => {
+                    self.outcome_if_tokens_lacking = Some(AdmissionEnd::TimedOut);
                     WaitStep::Decide
                 }
                 (AwaitedResource::Tokens, _) => {
@@ -90,14 +90,14 @@ impl WindowWait {
             };
             let handle = self.queue_entry.as_ref().map(|(_, handle)| handle);
             match next {
-                WaitStep::Decide => decide(state, request, handle),
+                WaitStep::Decide => recheck_windows(state, request, handle),
                 WaitStep::Sleep => return Poll::Pending,
                 WaitStep::End(end) => return Poll::Ready(end),
             }
             has_decided = true;
         }
-        Poll::Ready(match (state.decision.outcome, state.lease_status) {
-            (Outcome::Denied { .. }, LeaseStatus::Enforced) => AdmissionEnd::Exhausted,
+        Poll::Ready(match (state.decision.outcome, state.lease_enforcement) {
+            (Outcome::Denied { .. }, LeaseEnforcement::Enforced) => AdmissionEnd::Exhausted,
             _ => state.outcome_if_admitted(),
         })
     }
@@ -112,10 +112,10 @@ impl WindowWait {
         match resource {
             AwaitedResource::Tokens => *self
                 .token_deadline
-                .get_or_insert(now.saturating_add(state.wait_limits().tokens)),
+                .get_or_insert(now.saturating_add(state.wait_limits().token_wait_max)),
             AwaitedResource::Lease => *self
                 .lease_deadline
-                .get_or_insert_with(|| now + state.lease_wait(request.limiter)),
+                .get_or_insert_with(|| now + state.lease_wait_max(request.limiter)),
         }
     }
 
@@ -123,12 +123,13 @@ impl WindowWait {
     /// for a key's first request on that node.
     fn abandon_lease_wait(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> WaitStep {
         let RequestContext { limiter, now, .. } = request;
-        if let Some(later) = state.extend_or_time_out(request) {
+        if let Some(later) = state.extend_or_expire_lease_wait(request) {
             self.lease_deadline = Some(later);
             return WaitStep::Decide;
         }
         let queued = self.queue_entry.as_ref();
-        if let Some((AwaitedResource::Lease, handle)) = queued.filter(|_| state.has_full_lease_wait(limiter))
+        if let Some((AwaitedResource::Lease, handle)) =
+            queued.filter(|_| state.is_lease_wait_sufficient(limiter))
         {
             let (counters, queues) = (limiter.counters(), limiter.waiting());
             for shortfall in &state.decision.short {
@@ -137,16 +138,16 @@ impl WindowWait {
                 if own > 0 {
                     queues.remain(shortfall.row, hits);
                 } else {
-                    queues.deny_all_but_first(shortfall.row, hits);
+                    queues.deny_waiters_beyond_hits(shortfall.row, hits);
                 }
             }
-            let denial_by = |row| limiter.final_denial_by(request.table, request.charges, row, now.wall);
+            let denial_by = |row| limiter.final_denial_by_row(request.table, request.charges, row, now.wall);
             if let Some(denial) = handle.denied_by().and_then(denial_by) {
                 state.replace_decision(denial);
                 return WaitStep::End(AdmissionEnd::TimedOut);
             }
         }
-        state.lease_status = LeaseStatus::Ignored;
+        state.lease_enforcement = LeaseEnforcement::Ignored;
         WaitStep::Decide
     }
 
@@ -181,11 +182,11 @@ impl WindowWait {
                 let denied_by = handle.denied_by();
                 self.queue_entry = None;
                 let Some(row) = denied_by else {
-                    self.token_outcome = Some(AdmissionEnd::Exhausted);
+                    self.outcome_if_tokens_lacking = Some(AdmissionEnd::Exhausted);
                     return WaitStep::Decide;
                 };
                 // Another decision could take the lease of a request that came earlier.
-                request.denial_by(row).map_or(WaitStep::Decide, |denial| {
+                request.denial_by_row(row).map_or(WaitStep::Decide, |denial| {
                     state.replace_decision(denial);
                     WaitStep::End(AdmissionEnd::Exhausted)
                 })
@@ -214,9 +215,9 @@ impl WindowWait {
                 .filter(|_| request_tokens(state, limiter)),
         };
         match (resource, &handle) {
-            (AwaitedResource::Lease, Some(_)) => state.waited.for_lease = true,
-            (AwaitedResource::Tokens, Some(_)) => state.waited.for_tokens = true,
-            (AwaitedResource::Lease, None) => state.lease_status = LeaseStatus::Ignored,
+            (AwaitedResource::Lease, Some(_)) => state.wait_history.waited_for_lease = true,
+            (AwaitedResource::Tokens, Some(_)) => state.wait_history.waited_for_tokens = true,
+            (AwaitedResource::Lease, None) => state.lease_enforcement = LeaseEnforcement::Ignored,
             (AwaitedResource::Tokens, None) => return WaitStep::End(AdmissionEnd::QueueFull),
         }
         self.queue_entry = handle.map(|handle| (resource, handle));
@@ -225,9 +226,9 @@ impl WindowWait {
     }
 
     fn record_requeue(&mut self, state: &mut AdmissionState, limiter: &Limiter) {
-        self.requeues += 1;
-        if self.requeues > REQUEUES_MAX && !limiter.counters().lead().is_free() {
-            state.lease_status = LeaseStatus::Ignored;
+        self.requeue_count += 1;
+        if self.requeue_count > REQUEUES_MAX && !limiter.counters().lead().is_free() {
+            state.lease_enforcement = LeaseEnforcement::Ignored;
         }
     }
 }
@@ -239,16 +240,16 @@ fn request_tokens(state: &mut AdmissionState, limiter: &Limiter) -> bool {
 }
 
 /// Decides the windows again. `handle` is the request's position in the queues, if it has one.
-fn decide(state: &mut AdmissionState, request: RequestContext<'_>, handle: Option<&WaitHandle<'_>>) {
+fn recheck_windows(state: &mut AdmissionState, request: RequestContext<'_>, handle: Option<&WaitHandle<'_>>) {
     let counters = request.limiter.counters();
-    let scope = if state.lease_status == LeaseStatus::Ignored {
+    let scope = if state.lease_enforcement == LeaseEnforcement::Ignored {
         counters.record_lease_timeout(request.now.wall);
         LeaseScope::FREE
     } else {
         counters.lead()
     };
-    handle.inspect(|handle| handle.set_deciding(true));
+    handle.inspect(|handle| handle.set_being_decided(true));
     let decision = request.check_windows(scope);
-    handle.inspect(|handle| handle.set_deciding(decision.short.is_empty()));
+    handle.inspect(|handle| handle.set_being_decided(decision.short.is_empty()));
     state.replace_decision(decision);
 }

@@ -18,9 +18,9 @@ use crate::number::header_value;
 
 pub use weir_rules::{HeaderSettings, HeaderStyle};
 
-static LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");
-static REMAINING: HeaderName = HeaderName::from_static("ratelimit-remaining");
-static RESET: HeaderName = HeaderName::from_static("ratelimit-reset");
+static RATELIMIT_LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");
+static RATELIMIT_REMAINING: HeaderName = HeaderName::from_static("ratelimit-remaining");
+static RATELIMIT_RESET: HeaderName = HeaderName::from_static("ratelimit-reset");
 /// The header that says which rule and window denied a request, and why.
 pub const X_WEIR_DENIED: HeaderName = HeaderName::from_static("x-weir-denied");
 
@@ -72,7 +72,7 @@ impl HeaderNames {
                 windows.push((window.period, WindowHeaderNames::new(window.period)));
             }
         }
-        let rules = rules.slots().iter().map(|rule| {
+        let rules = rules.rules_by_index().iter().map(|rule| {
             let rule = rule.as_ref()?;
             Some((rule.name.clone(), rule.options.headers))
         });
@@ -91,7 +91,7 @@ impl HeaderNames {
             .map(WindowHeaderNames::new);
         let windows = self.windows.iter().map(|(_, names)| names.clone()).chain(others);
         let named = windows.flat_map(|names| [names.limit, names.remaining]);
-        named.chain([&LIMIT, &REMAINING, &RESET].map(Clone::clone))
+        named.chain([&RATELIMIT_LIMIT, &RATELIMIT_REMAINING, &RATELIMIT_RESET].map(Clone::clone))
     }
 
     fn for_period(&self, period: Period) -> Option<&WindowHeaderNames> {
@@ -100,7 +100,7 @@ impl HeaderNames {
     }
 
     /// Returns the style of the rule at `index`, or `default` if it sets none.
-    fn style(&self, index: usize, default: HeaderStyle) -> HeaderStyle {
+    fn rule_style(&self, index: usize, default: HeaderStyle) -> HeaderStyle {
         let style = self.rules.get(index).and_then(|(_, style)| *style);
         style.unwrap_or(default)
     }
@@ -113,7 +113,7 @@ impl HeaderNames {
 
 impl WindowHeaderNames {
     fn new(period: Period) -> Self {
-        let window = match header_period(period) {
+        let window = match period_for_header_name(period) {
             week if week.is_billing() => week.to_string(),
             Period::Every(millis) if millis.get().is_multiple_of(1000) => (millis.get() / 1000).to_string(),
             period => period.to_string(),
@@ -142,7 +142,7 @@ pub fn write_headers(
     headers: &mut impl HeaderSink,
 ) {
     if !settings.hidden {
-        apply_styles(decision, names, settings.style, headers);
+        write_styled_headers(decision, names, settings.style, headers);
     }
     if let Outcome::Denied { window } = decision.outcome
         && let Some(denier) = decision.windows.get(window)
@@ -156,19 +156,19 @@ pub fn write_headers(
     }
 }
 
-fn apply_styles(
+fn write_styled_headers(
     decision: &Decision,
     names: &HeaderNames,
     default: HeaderStyle,
     headers: &mut impl HeaderSink,
 ) {
-    let style = |window: &WindowState| names.style(window.rule, default);
+    let style = |window: &WindowState| names.rule_style(window.rule, default);
     let is_kong = |window: &WindowState| matches!(style(window), HeaderStyle::Kong | HeaderStyle::Both);
     let is_ietf = |window: &WindowState| matches!(style(window), HeaderStyle::Ietf | HeaderStyle::Both);
-    apply_kong_style(decision, names, is_kong, headers);
+    write_kong_headers(decision, names, is_kong, headers);
     if decision.windows.iter().any(is_ietf) {
         let reported = decision.windows.iter().filter(|window| is_ietf(window));
-        structured::apply(reported, names, headers);
+        structured::write_structured_headers(reported, names, headers);
     }
     if let Outcome::Denied { window } = decision.outcome
         && let Some(denier) = decision.windows.get(window)
@@ -180,7 +180,7 @@ fn apply_styles(
 
 /// Returns the reason for a denial as an RFC 9651 Item: `"per-client";window="minute";reason="limit"`.
 #[must_use]
-pub fn explanation(rule: &str, window: Option<Period>, reason: DenialReason) -> HeaderValue {
+pub fn denial_explanation(rule: &str, window: Option<Period>, reason: DenialReason) -> HeaderValue {
     denial_header_value(rule, window.map(|period| period.to_string()), reason)
 }
 
@@ -196,7 +196,7 @@ fn denial_header_value(rule: &str, window: Option<String>, reason: DenialReason)
 
 /// Returns the period that names the headers for windows of `period`. Kong's `rate-limiting-advanced` calls 30 days a month,
 /// and 365 days a year.
-fn header_period(period: Period) -> Period {
+fn period_for_header_name(period: Period) -> Period {
     const DAY_MILLIS: u64 = 86_400_000;
     match period {
         Period::Every(millis) if millis.get() == 30 * DAY_MILLIS => Period::Month,
@@ -206,7 +206,7 @@ fn header_period(period: Period) -> Period {
 }
 
 /// Adds the Kong-style headers. If several rules share a period, its headers describe the one with the fewest remaining hits.
-fn apply_kong_style(
+fn write_kong_headers(
     decision: &Decision,
     names: &HeaderNames,
     is_reported: impl Fn(&WindowState) -> bool,
@@ -235,9 +235,9 @@ fn apply_kong_style(
             headers.set_count(&names.remaining, window.remaining);
         }
     }
-    headers.set_number(&LIMIT, tightest.limit);
-    headers.set_count(&REMAINING, tightest.remaining);
-    headers.set_number(&RESET, tightest.reset_seconds);
+    headers.set_number(&RATELIMIT_LIMIT, tightest.limit);
+    headers.set_count(&RATELIMIT_REMAINING, tightest.remaining);
+    headers.set_number(&RATELIMIT_RESET, tightest.reset_seconds);
 }
 
 fn is_tightest_of_period(
@@ -248,7 +248,7 @@ fn is_tightest_of_period(
 ) -> bool {
     let rank = |at: usize, w: &WindowState| (w.remaining, w.limit, at);
     let same_period = all.iter().enumerate().filter(|(_, other)| {
-        header_period(other.period) == header_period(window.period) && is_reported(other)
+        period_for_header_name(other.period) == period_for_header_name(window.period) && is_reported(other)
     });
     same_period.map(|(other_at, other)| rank(other_at, other)).min() == Some(rank(at, window))
 }

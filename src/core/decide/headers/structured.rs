@@ -14,7 +14,7 @@ const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 
 /// Sets `RateLimit` and `RateLimit-Policy` for `windows`.
-pub(crate) fn apply<'w>(
+pub(crate) fn write_structured_headers<'w>(
     windows: impl Iterator<Item = &'w WindowState>,
     names: &HeaderNames,
     headers: &mut impl HeaderSink,
@@ -65,18 +65,18 @@ pub(crate) fn quote(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use http::HeaderMap;
-    use weir_rules::{HeaderSettings, HeaderStyle, Rule, SendThresholds, SyncMode};
+    use weir_rules::{GossipSendThresholds, HeaderSettings, HeaderStyle, Rule, SyncMode};
 
     use crate::decide::headers;
     use crate::decide::limiter::Limiter;
-    use crate::decide::tests::{NOW, charge};
+    use crate::decide::tests::{NOW, charge_for_rule};
 
     /// Returns both headers after `requests` requests under a rule with this `name`.
-    fn fields(name: &str, windows: &[&str], requests: usize) -> [String; 2] {
+    fn header_values_after_requests(name: &str, windows: &[&str], requests: usize) -> [String; 2] {
         let windows = windows.iter().map(|text| text.parse().unwrap());
         let rules = vec![Rule::new(name, windows)];
-        let limiter = Limiter::new(rules, SyncMode::Gossip, SendThresholds::default(), 64);
-        let decisions = (0..requests).map(|_| limiter.check(&[charge(0)], NOW));
+        let limiter = Limiter::new(rules, SyncMode::Gossip, GossipSendThresholds::default(), 64);
+        let decisions = (0..requests).map(|_| limiter.check(&[charge_for_rule(0)], NOW));
         let decision = decisions.last().unwrap();
         let settings = HeaderSettings {
             style: HeaderStyle::Ietf,
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn the_fields_have_the_form_of_the_drafts_examples() {
         // Appendix A.3.1 of draft 12: `"hour";q=1000;w=3600, "day";q=5000;w=86400` and `"day";a=100;w=36000`.
-        let [available, policy] = fields("r", &["5/minute", "50/hour"], 3);
+        let [available, policy] = header_values_after_requests("r", &["5/minute", "50/hour"], 3);
         assert_eq!(available, r#""r-minute";a=2;w=28, "r-hour";a=47;w=2788"#);
         assert_eq!(policy, r#""r-minute";q=5;w=60, "r-hour";q=50;w=3600"#);
     }
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn another_reader_of_structured_fields_finds_the_same_in_them() {
-        let [available, policy] = fields("a\"b\\c", &["5/minute", "50/hour"], 3);
+        let [available, policy] = header_values_after_requests("a\"b\\c", &["5/minute", "50/hour"], 3);
         let parameter = |key: &str, value| (key.to_owned(), value);
         let expected = |name: &str, parameters: [(&str, i64); 2]| {
             let parameters = parameters.map(|(key, value)| parameter(key, value));
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn no_name_of_a_rule_ends_its_string() {
-        let [_, policy] = fields("a\"b\\c\u{7f}ü", &["5/100ms"], 1);
+        let [_, policy] = header_values_after_requests("a\"b\\c\u{7f}ü", &["5/100ms"], 1);
         assert_eq!(policy, r#""a\"b\\c??-100ms";q=5;w=1"#);
     }
 }

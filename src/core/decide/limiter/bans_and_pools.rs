@@ -9,8 +9,8 @@ use super::Limiter;
 use crate::clients::OverrideKind;
 use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, SyncAction, WindowState};
 use crate::decide::rules::compiled::RuleTable;
-use crate::decide::rules::non_window::ExtraLimits;
-use crate::decide::rules::window::WindowEntry;
+use crate::decide::rules::non_window::NonWindowLimits;
+use crate::decide::rules::window::CompiledWindow;
 use crate::decide::window_check::{WindowCheck, seconds_until};
 use crate::lease::window::participants::LeaseScope;
 
@@ -52,7 +52,7 @@ pub struct BanStats {
 
 impl Limiter {
     /// Counts a denial toward the ban of the rule that caused it.
-    pub(crate) fn count_denial(
+    pub(crate) fn count_denial_toward_ban(
         &self,
         table: &RuleTable,
         charges: &[Charge],
@@ -69,7 +69,7 @@ impl Limiter {
         else {
             return;
         };
-        let extra = table.extra_limits(charge.rule);
+        let extra = table.non_window_limits(charge.rule);
         let bans = extra.and_then(|extra| {
             extra
                 .ban
@@ -81,8 +81,8 @@ impl Limiter {
         else {
             return;
         };
-        let row = self.row_of(&ban.denial_window, charge, now);
-        let policy = ban.denial_window.schedule.at(row.window.start);
+        let row = self.row_key_for(&ban.denial_counting_window, charge, now);
+        let policy = ban.denial_counting_window.schedule.policy_at(row.window.start);
         let denials = self.counters.counts_of(&row).total_in(policy.mode);
         if denials < policy.limit {
             self.counters.add(&row, 1, now);
@@ -113,7 +113,7 @@ impl Limiter {
         let windows = self.peek_windows(table, charges, now);
         let buckets = charges.iter().filter_map(|charge| {
             let bucket = table
-                .extra_limits(charge.rule)?
+                .non_window_limits(charge.rule)?
                 .bucket_of(&self.counters, charge.key, now)?;
             Some(
                 bucket
@@ -123,7 +123,7 @@ impl Limiter {
             )
         });
         let bans = charges.iter().filter_map(|charge| {
-            let extra = table.extra_limits(charge.rule)?;
+            let extra = table.non_window_limits(charge.rule)?;
             extra.ban_registers(&self.counters, charge.key)?.banned_until(now)
         });
         let waits = buckets.chain(bans).map(|at| seconds_until(at, now));
@@ -135,13 +135,13 @@ impl Limiter {
         }
     }
 
-    pub(super) fn row_of(&self, entry: &WindowEntry, charge: &Charge, now: UnixMillis) -> RowKey {
+    pub(super) fn row_key_for(&self, entry: &CompiledWindow, charge: &Charge, now: UnixMillis) -> RowKey {
         let scope = LeaseScope::FREE;
         WindowCheck { entry, charge, scope }.row_key(&self.counters, entry.period.window_at(now))
     }
 
     /// Adds the bans, buckets and concurrency limits of `charges` to the result of [`Limiter::peek`].
-    pub(super) fn peek_extra_limits(
+    pub(super) fn peek_non_window_limits(
         &self,
         table: &RuleTable,
         charges: &[Charge],
@@ -149,15 +149,15 @@ impl Limiter {
         now: UnixMillis,
     ) {
         for charge in charges {
-            let extra = table.extra_limits(charge.rule);
+            let extra = table.non_window_limits(charge.rule);
             let pools = extra
                 .into_iter()
                 .flat_map(|extra| extra.pools_of(&self.counters, charge.key, now));
             let pools = pools.map(|pool| {
                 let cost = pool.cost(charge);
                 let status = pool.for_key(charge.key).status(&self.counters, cost, now);
-                let is_denied = status.available < cost;
-                let state = pool.state(charge.rule, status, is_denied, now);
+                let is_denied = status.available_capacity < cost;
+                let state = pool.to_window_state(charge.rule, status, is_denied, now);
                 (state, is_denied.then(|| pool.denial_reason()))
             });
             let bans = [
@@ -180,9 +180,9 @@ impl Limiter {
     }
 
     /// Fills the buckets of `key`, and lifts its ban.
-    pub(super) fn reset_extra_limits(&self, extra: &ExtraLimits, key: KeyHash, now: UnixMillis) {
+    pub(super) fn reset_non_window_limits(&self, extra: &NonWindowLimits, key: KeyHash, now: UnixMillis) {
         if let Some(pool) = extra.bucket_of(&self.counters, key, now) {
-            pool.for_key(key).reset(&self.counters, now);
+            pool.for_key(key).reset_bucket(&self.counters, now);
         }
         self.lift_ban_of(extra, key, now);
     }
@@ -192,7 +192,7 @@ impl Limiter {
     #[must_use]
     pub fn banned_until(&self, index: usize, key: KeyHash, now: UnixMillis) -> Option<UnixMillis> {
         let table = self.table.load();
-        let extra = table.extra_limits(index)?;
+        let extra = table.non_window_limits(index)?;
         extra.ban_registers(&self.counters, key)?.banned_until(now)
     }
 
@@ -201,19 +201,19 @@ impl Limiter {
     pub fn lift_ban(&self, index: usize, key: KeyHash, now: UnixMillis) -> bool {
         let table = self.table.load();
         table
-            .extra_limits(index)
+            .non_window_limits(index)
             .is_some_and(|extra| self.lift_ban_of(extra, key, now))
     }
 
-    fn lift_ban_of(&self, extra: &ExtraLimits, key: KeyHash, now: UnixMillis) -> bool {
+    fn lift_ban_of(&self, extra: &NonWindowLimits, key: KeyHash, now: UnixMillis) -> bool {
         let bans = extra.ban.as_ref().zip(extra.ban_registers(&self.counters, key));
         let Some((ban, registers)) = bans.filter(|(_, registers)| registers.banned_until(now).is_some())
         else {
             return false;
         };
         registers.lift_bans(now);
-        let denial_period = ban.denial_window.period.window_at(now);
-        let denials = ban.denial_window.id.resets_of(key, denial_period);
+        let denial_period = ban.denial_counting_window.period.window_at(now);
+        let denials = ban.denial_counting_window.id.resets_of(key, denial_period);
         // With too many resets the ban is still lifted, and the next denial in this window renews it.
         let _ = self.counters.record_resets(&[denials], now);
         registers.banned_until(now).is_none()
@@ -223,7 +223,7 @@ impl Limiter {
     #[must_use]
     pub fn bans(&self, now: UnixMillis) -> Vec<Ban> {
         let table = self.table.load();
-        let extras = table.all_extra_limits().filter_map(|(index, extra)| {
+        let extras = table.all_non_window_limits().filter_map(|(index, extra)| {
             Some((
                 extra.ban.as_ref()?.id.companion(CompanionKind::Ban),
                 (index, extra),
@@ -231,13 +231,13 @@ impl Limiter {
         });
         let extras: HashMap<_, _> = extras.collect();
         let mut bans = Vec::new();
-        if !extras.is_empty() && self.counters.ban_classes().is_in_use(now) {
+        if !extras.is_empty() && self.counters.ban_length_classes().is_any_in_use(now) {
             self.counters.for_each_live(|_, view| {
                 let RowKey { rule, window, key } = view.key;
                 if let Some(&(rule, extra)) = extras.get(&rule)
                     && let Some(until) = extra
                         .ban_registers(&self.counters, key)
-                        .and_then(|bans| bans.ban_in(window, now))
+                        .and_then(|bans| bans.ban_end_in_window(window, now))
                 {
                     bans.push(Ban { rule, key, until });
                 }
@@ -248,10 +248,10 @@ impl Limiter {
             families.filter_map(|(index, _)| Some((table.client_settings(index)?.family_id, index)));
         let families: HashMap<_, _> = families.collect();
         self.clients().for_each(OverrideKind::Ban, now, |ban| {
-            let (key, until) = (ban.client.key(), ban.until());
+            let (key, until) = (ban.client.key(), ban.expires_at());
             bans.extend(
                 families
-                    .get(&ban.client.family())
+                    .get(&ban.client.rule_family())
                     .map(|&rule| Ban { rule, key, until }),
             );
         });
@@ -275,9 +275,9 @@ impl Limiter {
     pub fn key_loads(&self) -> Vec<KeyLoad> {
         let table = self.table.load();
         let mut indices = HashMap::new();
-        for (index, extra) in table.all_extra_limits() {
+        for (index, extra) in table.all_non_window_limits() {
             indices.extend(extra.pools.iter().map(|pool| (pool.id, (index, false))));
-            indices.insert(extra.queue_id(), (index, true));
+            indices.insert(extra.queue_head_rule_id(), (index, true));
         }
         let mut loads = Vec::new();
         self.counters.pools().for_each(|pool, held, queued| {

@@ -10,11 +10,11 @@ impl Limiter {
     /// Otherwise counts nothing, and leaves the request to [`Limiter::check_with`].
     #[doc(hidden)]
     #[must_use]
-    pub fn take_tokens(&self, charge: &Charge, now: UnixMillis) -> Option<Decision> {
+    pub fn try_take_bucket_tokens(&self, charge: &Charge, now: UnixMillis) -> Option<Decision> {
         let (table, counters) = (self.table.load(), &*self.counters);
-        let extra = table.extra_limits(charge.rule)?;
+        let extra = table.non_window_limits(charge.rule)?;
         if extra.pools.len() != 1
-            || extra.response_queue.is_some()
+            || extra.refund_wait_queue.is_some()
             || !table.windows(charge.rule).is_empty()
             || table.operator_ban(counters, &[*charge], now).is_some()
             || extra.active_ban(counters, charge, now).is_some()
@@ -25,10 +25,10 @@ impl Limiter {
         let (status, wakes) = bucket
             .for_key(charge.key)
             .take(counters, bucket.cost(charge), now)?;
-        let state = bucket.state(charge.rule, status, false, now);
+        let state = bucket.to_window_state(charge.rule, status, false, now);
         let mut decision = Decision {
             due: if wakes { SyncAction::Wake } else { SyncAction::No },
-            created: state.is_first_use(charge),
+            created: state.was_pool_unused_before(charge),
             ..Decision::default()
         };
         decision.windows.push(state);

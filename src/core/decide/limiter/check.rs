@@ -12,7 +12,7 @@ use super::Limiter;
 use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, SyncAction};
 use crate::decide::denial::{build_denial, peek_window};
 use crate::decide::rules::compiled::RuleTable;
-use crate::decide::rules::window::WindowEntry;
+use crate::decide::rules::window::CompiledWindow;
 use crate::decide::window_check::{
     CheckResult, Quota, ReserveFailure, ReservedHits, ReservedSlot, WindowCheck,
 };
@@ -20,7 +20,7 @@ use crate::gossip::push::urgency::{PushUrgency, RowChange};
 use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size;
 use crate::table::Backoff;
-use crate::table::storage::slot::{CountMode, Counts};
+use crate::table::storage::slot::{CountMode, RowCounts};
 
 /// The most retries of a decision that yields to earlier reservations. Those take a microsecond unless their thread is
 /// preempted. After this many, the request is denied, which can under-admit but never over-admit.
@@ -77,7 +77,7 @@ impl Limiter {
             self.check_single_window(&table, (entry, charge), scope, now, decision);
         } else if charges
             .iter()
-            .all(|charge| table.extra_limits(charge.rule).is_none())
+            .all(|charge| table.non_window_limits(charge.rule).is_none())
         {
             *decision = self.check_all_windows(&table, charges, scope, now);
         } else if CAN_WAIT {
@@ -92,7 +92,7 @@ impl Limiter {
     fn check_single_window(
         &self,
         table: &RuleTable,
-        (entry, charge): (&WindowEntry, &Charge),
+        (entry, charge): (&CompiledWindow, &Charge),
         scope: LeaseScope,
         now: UnixMillis,
         decision: &mut Decision,
@@ -100,36 +100,42 @@ impl Limiter {
         let check = WindowCheck { entry, charge, scope };
         let mut backoff = Backoff::default();
         for _ in 0..CONTENTION_RETRIES_MAX {
-            let state = match check.try_take(&self.counters, CountMode::Count, now) {
+            let state = match check.try_take(&self.counters, CountMode::Immediate, now) {
                 CheckResult::Contended => {
                     backoff.wait();
                     continue;
                 }
-                CheckResult::Taken {
+                CheckResult::Counted {
                     slot,
                     counts,
                     window,
                     quota,
                     created,
                 } => {
-                    check.record_hit(&self.counters, slot, window, now);
+                    check.record_hit_time(&self.counters, slot, window, now);
                     decision.due = self.mark_for_replication(table, &check, quota, slot, counts);
                     decision.created = created || is_first_local_hit(counts, charge);
                     check.state(window, quota.limit, quota.remaining(counts), now)
                 }
-                CheckResult::Uncounted { window, quota } => check.uncounted_state(window, quota, now),
+                CheckResult::AdmittedUncounted { window, quota } => check.uncounted_state(window, quota, now),
                 CheckResult::Rejected {
                     window,
                     quota,
                     created,
                     is_limit_reached: true,
-                } if !entry.has_adjusted_quota => {
+                } if !entry.can_quota_differ_from_limit => {
                     decision.outcome = Outcome::Denied { window: 0 };
                     decision.created = created;
                     check.state(window, quota.limit, 0, now)
                 }
                 CheckResult::Rejected { created, .. } => {
-                    *decision = build_denial(&[check], &self.counters, ReserveFailure::Full(0), created, now);
+                    *decision = build_denial(
+                        &[check],
+                        &self.counters,
+                        ReserveFailure::WindowFull(0),
+                        created,
+                        now,
+                    );
                     return;
                 }
             };
@@ -159,9 +165,9 @@ impl Limiter {
         let mut created_any = false;
         let mut stop = ReserveFailure::Contended(0);
         for _ in 0..CONTENTION_RETRIES_MAX {
-            match self.reserve(&checks, now, &mut created_any) {
-                Ok(held) => return self.commit(table, &checks, &held, created_any, now),
-                Err(full @ ReserveFailure::Full(_)) => {
+            match self.reserve_hits(&checks, now, &mut created_any) {
+                Ok(held) => return self.commit_reserved_hits(table, &checks, &held, created_any, now),
+                Err(full @ ReserveFailure::WindowFull(_)) => {
                     return build_denial(&checks, &self.counters, full, created_any, now);
                 }
                 Err(contended @ ReserveFailure::Contended(_)) => {
@@ -174,7 +180,7 @@ impl Limiter {
     }
 
     /// Reserves the hits of all `checks`, or of none.
-    fn reserve(
+    fn reserve_hits(
         &self,
         checks: &[WindowCheck<'_>],
         now: UnixMillis,
@@ -183,7 +189,7 @@ impl Limiter {
         let mut held = ReservedHits::new();
         for (at, check) in checks.iter().enumerate() {
             let stop = match check.try_take(&self.counters, CountMode::Reserve, now) {
-                CheckResult::Taken {
+                CheckResult::Counted {
                     slot,
                     window,
                     quota,
@@ -195,7 +201,7 @@ impl Limiter {
                     held.push(ReservedSlot { slot, window, quota });
                     continue;
                 }
-                CheckResult::Uncounted { window, quota } => {
+                CheckResult::AdmittedUncounted { window, quota } => {
                     held.push(ReservedSlot {
                         slot: None,
                         window,
@@ -205,13 +211,13 @@ impl Limiter {
                 }
                 CheckResult::Rejected { created, .. } => {
                     *created_any |= created;
-                    ReserveFailure::Full(at)
+                    ReserveFailure::WindowFull(at)
                 }
                 CheckResult::Contended => ReserveFailure::Contended(at),
             };
             for (hold, check) in held.iter().zip(checks) {
                 if let Some(slot) = hold.slot {
-                    self.counters.release(slot, check.charge.hits);
+                    self.counters.release_reserved_hits(slot, check.charge.hits);
                 }
             }
             return Err(stop);
@@ -219,7 +225,7 @@ impl Limiter {
         Ok(held)
     }
 
-    fn commit(
+    fn commit_reserved_hits(
         &self,
         table: &RuleTable,
         checks: &[WindowCheck<'_>],
@@ -233,8 +239,8 @@ impl Limiter {
             let Some(slot) = slot else {
                 return check.uncounted_state(window, quota, now);
             };
-            let counts = quota.effective_counts(self.counters.commit(slot, check.charge.hits));
-            check.record_hit(&self.counters, slot, window, now);
+            let counts = quota.effective_counts(self.counters.commit_reserved_hits(slot, check.charge.hits));
+            check.record_hit_time(&self.counters, slot, window, now);
             action = action.max(self.mark_for_replication(table, check, quota, slot, counts));
             created |= is_first_local_hit(counts, check.charge);
             check.state(window, quota.limit, quota.remaining(counts), now)
@@ -257,13 +263,13 @@ impl Limiter {
         check: &WindowCheck<'_>,
         quota: Quota,
         slot: u32,
-        counts: Counts,
+        counts: RowCounts,
     ) -> SyncAction {
         if quota.mode == SyncMode::Local {
             // The mode may have changed meanwhile, or may be the fallback for bounded mode.
             if self.counters.audits_local_mode()
                 || check.entry.schedule.report_period.is_some()
-                || self.generation.load(SeqCst) != table.generation
+                || self.rule_table_generation.load(SeqCst) != table.generation
                 || check.entry.on_failure.no_share_policy.fallback().is_some()
             {
                 self.counters.mark_changed(slot);
@@ -271,7 +277,7 @@ impl Limiter {
             return SyncAction::No;
         }
         self.counters.mark_changed(slot);
-        let nodes = check.scope.nodes();
+        let nodes = check.scope.node_count();
         if quota.mode != SyncMode::Gossip
             || nodes == 0
             || counts.is_far_from_limit(counts.own, quota.count_max, nodes)
@@ -291,13 +297,13 @@ impl Limiter {
 
     /// Returns the action that replication must take for a row that has reached `counts` under `quota`.
     #[inline]
-    pub(super) fn sync_action(&self, check: &WindowCheck<'_>, quota: Quota, counts: Counts) -> SyncAction {
+    pub(super) fn sync_action(&self, check: &WindowCheck<'_>, quota: Quota, counts: RowCounts) -> SyncAction {
         if quota.mode == SyncMode::Local {
             return SyncAction::No;
         }
         let unsent = counts.own.saturating_sub(counts.published_hits);
         if quota.mode == SyncMode::Bounded {
-            let is_urgent = self.send_thresholds.is_due(unsent, counts.tokens(), 1);
+            let is_urgent = self.send_thresholds.is_due(unsent, counts.remaining_tokens(), 1);
             return if is_urgent {
                 SyncAction::Wake
             } else {
@@ -309,11 +315,11 @@ impl Limiter {
             local_count: Some(counts.own),
             used_hits: quota.limit.saturating_sub(quota.remaining(counts)),
             limit: quota.limit,
-            replicas: self.replica_count.load(Relaxed),
+            replica_count: self.replica_count.load(Relaxed),
         };
         match change.urgency(self.send_thresholds) {
             PushUrgency::Now => SyncAction::Await,
-            PushUrgency::Batchable if check.scope.is_free() || !self.counters.is_batching() => {
+            PushUrgency::Batchable if check.scope.is_free() || !self.counters.is_batching_leased_hits() => {
                 SyncAction::Await
             }
             _ => SyncAction::No,
@@ -329,9 +335,9 @@ impl Limiter {
         if table.has_operator_bans()
             || charges
                 .iter()
-                .any(|charge| table.extra_limits(charge.rule).is_some())
+                .any(|charge| table.non_window_limits(charge.rule).is_some())
         {
-            self.peek_extra_limits(&table, charges, &mut decision, now);
+            self.peek_non_window_limits(&table, charges, &mut decision, now);
         }
         decision
     }
@@ -366,6 +372,6 @@ impl Limiter {
 }
 
 /// Returns whether `charge` is this node's first hit in the row. A peer may have created the row, so its name may be unknown.
-fn is_first_local_hit(counts: Counts, charge: &Charge) -> bool {
+fn is_first_local_hit(counts: RowCounts, charge: &Charge) -> bool {
     counts.own == u64::from(charge.hits.get())
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use weir_rules::{NoSharePolicy, OverflowPolicy, Period, Rule, SyncMode, UnixMillis, Windows};
+use weir_rules::{NoSharePolicy, OverflowPolicy, Period, Rule, SyncMode, UnixMillis, WindowLimits};
 
 use super::Limiter;
 use crate::decide::fail_policy::FailureModes;
@@ -34,7 +34,7 @@ impl Limiter {
 
     /// Returns the windows that were set at runtime, by rule name.
     #[must_use]
-    pub fn live_windows(&self) -> Vec<(String, Windows)> {
+    pub fn live_windows(&self) -> Vec<(String, WindowLimits)> {
         self.lock_rule_inputs().amended_windows()
     }
 
@@ -42,8 +42,8 @@ impl Limiter {
     /// in [`Limiter::set_mode`]. Changes made by [`Limiter::amend`] still apply. A rule keeps its counts if its name, its key
     /// and its periods are unchanged. The caller then wakes replication.
     pub fn set_rules(&self, rules: Vec<Rule>, from: UnixMillis) {
-        self.update_table(|source, table| {
-            let (rules, starts) = source.configure(rules, from);
+        self.update_rule_table(|source, table| {
+            let (rules, starts) = source.replace_configured_rules(rules, from);
             table.with_rules(rules, &starts, Arc::clone(&table.client_rules))
         });
     }
@@ -51,8 +51,8 @@ impl Limiter {
     /// Replaces all runtime changes of rules, by rule name. They apply at once, except in bounded mode. An amendment for an
     /// unknown rule applies once that rule exists. The caller then wakes replication.
     pub fn amend(&self, amendments: BTreeMap<String, Amendment>) {
-        self.update_table(|source, table| {
-            let (rules, starts) = source.amend(amendments);
+        self.update_rule_table(|source, table| {
+            let (rules, starts) = source.replace_amendments(amendments);
             table.with_rules(rules, &starts, Arc::clone(&table.client_rules))
         });
     }
@@ -68,7 +68,7 @@ impl Limiter {
     /// admitted hits, and a bounded one gets tokens only from shares and grants. The caller then wakes replication, which finds
     /// every row in [`crate::counters::Counters::take_changed`].
     pub fn set_mode(&self, mode: SyncMode, from: UnixMillis) {
-        self.update_table(|_, table| table.with_mode(mode, from));
+        self.update_rule_table(|_, table| table.with_mode(mode, from));
     }
 
     /// Returns the periods that have a current or future window in bounded mode, and so can need a share. They are sorted and
@@ -97,36 +97,38 @@ impl Limiter {
         // Reloads usually repeat the same value, and a change scans all rows.
         let known = self.table.load().on_failure;
         if next(known) != known {
-            self.update_table(|_, table| table.with_failure_modes(next(table.on_failure)));
+            self.update_rule_table(|_, table| table.with_failure_modes(next(table.on_failure)));
         }
     }
 
-    pub(crate) fn update_table(&self, next: impl FnOnce(&mut RuleInputs, &RuleTable) -> RuleTable) {
+    pub(crate) fn update_rule_table(&self, next: impl FnOnce(&mut RuleInputs, &RuleTable) -> RuleTable) {
         let mut source = self.lock_rule_inputs();
         let table = next(&mut source, &self.table.load());
         let invalidates_leases = table.invalidates_leases(&self.table.load());
-        let extras = table.all_extra_limits();
+        let extras = table.all_non_window_limits();
         let shapes: HashMap<_, _> = extras.flat_map(|(_, extra)| extra.pool_limits()).collect();
         self.counters.set_schedules(table.schedules());
         self.counters.client_store().configure(table.family_ids());
-        let (pools, now) = (self.counters.pools(), self.counters.last_time());
+        let (pools, now) = (self.counters.pools(), self.counters.last_recorded_time());
         let previous = self.table.load_full();
-        let previous = previous.all_extra_limits();
-        let previous: HashMap<_, _> = previous.map(|(_, extra)| (extra.queue_id(), extra)).collect();
-        for (_, extra) in table.all_extra_limits() {
+        let previous = previous.all_non_window_limits();
+        let previous: HashMap<_, _> = previous
+            .map(|(_, extra)| (extra.queue_head_rule_id(), extra))
+            .collect();
+        for (_, extra) in table.all_non_window_limits() {
             let previous = previous
-                .get(&extra.queue_id())
+                .get(&extra.queue_head_rule_id())
                 .and_then(|extra| extra.bucket_definition());
             if let Some((bucket, previous)) = extra.bucket_definition().zip(previous) {
                 bucket.inherit_levels(previous, &self.counters, now);
             }
         }
-        pools.set_buckets(
+        pools.set_configured_buckets(
             table
-                .all_extra_limits()
+                .all_non_window_limits()
                 .filter_map(|(_, extra)| extra.bucket_definition()),
         );
-        self.generation.store(table.generation, SeqCst);
+        self.rule_table_generation.store(table.generation, SeqCst);
         self.table.store(Arc::new(table));
         // A decision under the previous table may count a row as local after this scan has passed it. It reads the generation
         // after counting, and then marks the row for replication itself.

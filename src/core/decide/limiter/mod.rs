@@ -19,15 +19,15 @@ use std::sync::{Arc, Mutex};
 
 use arc_swap::{ArcSwap, Guard};
 use smallvec::SmallVec;
-use weir_rules::{Hits, KeyHash, RowKey, Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_rules::{GossipSendThresholds, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 use super::decision::{Charge, WindowState};
 use super::resets::ResetError;
 use super::rules::active::Rules;
 use super::rules::amendment::RuleInputs;
 use super::rules::compiled::RuleTable;
-use super::rules::non_window::ExtraLimits;
-use super::rules::window::WindowEntry;
+use super::rules::non_window::NonWindowLimits;
+use super::rules::window::CompiledWindow;
 use crate::clients::{DeniedKeys, KeyNames};
 use crate::counters::Counters;
 
@@ -39,13 +39,13 @@ pub struct Limiter {
     /// The active rules, compiled for decisions.
     table: ArcSwap<RuleTable>,
     /// The generation of `table`, raised before rows are marked for replication.
-    generation: AtomicU64,
+    rule_table_generation: AtomicU64,
     /// The configured rules and their runtime changes. Locked while the rules or the mode change, never by a decision.
     rule_inputs: Mutex<RuleInputs>,
     counters: Arc<Counters>,
-    send_thresholds: SendThresholds,
+    send_thresholds: GossipSendThresholds,
     replica_count: AtomicU32,
-    names: KeyNames,
+    key_names: KeyNames,
     denied_keys: DeniedKeys,
     bans_issued: AtomicU64,
     bans_dropped: AtomicU64,
@@ -58,24 +58,24 @@ impl Limiter {
     /// Creates a limiter with `rules` under the cluster-wide `mode`. It holds at most `max_keys` rows, clamped to between 64
     /// and 2^30.
     #[must_use]
-    pub fn new(rules: Vec<Rule>, mode: SyncMode, significance: SendThresholds, max_keys: u32) -> Self {
+    pub fn new(rules: Vec<Rule>, mode: SyncMode, significance: GossipSendThresholds, max_keys: u32) -> Self {
         let source = RuleInputs::new(rules.clone());
         let table = RuleTable::new(Rules::new(rules), mode);
         let counters = Arc::new(Counters::new(max_keys));
         counters.set_schedules(table.schedules());
         counters.client_store().configure(table.family_ids());
         let buckets = table
-            .all_extra_limits()
+            .all_non_window_limits()
             .filter_map(|(_, extra)| extra.bucket_definition());
-        counters.pools().set_buckets(buckets);
+        counters.pools().set_configured_buckets(buckets);
         Self {
             table: ArcSwap::from_pointee(table),
-            generation: AtomicU64::new(0),
+            rule_table_generation: AtomicU64::new(0),
             rule_inputs: Mutex::new(source),
             counters,
             send_thresholds: significance,
             replica_count: AtomicU32::new(1),
-            names: KeyNames::new(KEY_NAMES_MAX),
+            key_names: KeyNames::new(KEY_NAMES_MAX),
             denied_keys: DeniedKeys::default(),
             bans_issued: AtomicU64::new(0),
             bans_dropped: AtomicU64::new(0),
@@ -99,13 +99,13 @@ impl Limiter {
         now: UnixMillis,
     ) -> bool {
         let table = self.table.load();
-        let is_gossip = |entry: &WindowEntry| {
+        let is_gossip = |entry: &CompiledWindow| {
             let window = entry.period.window_at(now);
-            entry.schedule.at(window.start).mode == SyncMode::Gossip
+            entry.schedule.policy_at(window.start).mode == SyncMode::Gossip
         };
         charges.into_iter().any(|charge| {
-            let extra = table.extra_limits(charge.rule);
-            let mut pools = extra.into_iter().flat_map(ExtraLimits::pool_limits);
+            let extra = table.non_window_limits(charge.rule);
+            let mut pools = extra.into_iter().flat_map(NonWindowLimits::pool_limits);
             table.windows(charge.rule).iter().any(is_gossip)
                 || pools.any(|(_, limit)| limit.mode == SyncMode::Gossip)
         })
@@ -115,7 +115,7 @@ impl Limiter {
         self.table.load()
     }
 
-    /// Sets the number of replicas that share the limits (at least 1), which is the divisor of [`SendThresholds`].
+    /// Sets the number of replicas that share the limits (at least 1), which is the divisor of [`GossipSendThresholds`].
     pub fn set_replicas(&self, replicas: u32) {
         self.replica_count.store(replicas.max(1), Relaxed);
     }
@@ -135,19 +135,19 @@ impl Limiter {
         let mut rows: SmallVec<[RowKey; 4]> = SmallVec::new();
         for entry in table.windows(index) {
             let window = entry.period.window_at(now);
-            if entry.schedule.at(window.start).mode == SyncMode::Bounded {
+            if entry.schedule.policy_at(window.start).mode == SyncMode::Bounded {
                 return Err(ResetError::Bounded(entry.period));
             }
             rows.push(entry.id.resets_of(key, window));
         }
-        let extra = table.extra_limits(index);
+        let extra = table.non_window_limits(index);
         if rows.is_empty() && extra.is_none() {
             return Err(ResetError::NoRule);
         }
         let reset = self.counters.record_resets(&rows, now);
         reset.map_err(|_| ResetError::TooMany(self.counters.live_resets()))?;
         if let Some(extra) = extra {
-            self.reset_extra_limits(extra, key, now);
+            self.reset_non_window_limits(extra, key, now);
         }
         let charge = Charge {
             rule: index,
@@ -160,7 +160,7 @@ impl Limiter {
     /// Returns the names of recent keys. The caller of a decision records the name if [`Decision::created`](crate::decide::Decision::created) is set.
     #[must_use]
     pub fn names(&self) -> &KeyNames {
-        &self.names
+        &self.key_names
     }
 
     /// Returns the denial counts by key. The code that rejects a request records it, because a decision may be retried or
@@ -175,7 +175,7 @@ impl Limiter {
     #[must_use]
     pub fn largest_rule(&self, now: UnixMillis) -> Option<String> {
         let table = self.table.load();
-        let rows = |entry: &WindowEntry| {
+        let rows = |entry: &CompiledWindow| {
             let group = self.counters.find_group(entry.id, entry.period.window_at(now));
             group.map_or(0, |group| group.len())
         };

@@ -13,7 +13,7 @@ use crate::decide::reservation::Reservation;
 use crate::decide::window_check::WindowCheck;
 use crate::gossip::push::urgency::{PushUrgency, RowChange};
 use crate::lease::window::participants::LeaseScope;
-use crate::table::storage::slot::Counts;
+use crate::table::storage::slot::RowCounts;
 
 /// A change of the usage of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,14 +56,14 @@ impl Limiter {
             let check = WindowCheck { entry, charge, scope };
             let (row, mode) = (
                 check.row_key(counters, window),
-                entry.schedule.at(window.start).mode,
+                entry.schedule.policy_at(window.start).mode,
             );
             let changed = match change {
                 Adjustment::Count(0) => None,
                 Adjustment::Count(hits) => {
                     usage.created |= counters.counts_of(&row).own == 0;
                     let added = counters.add(&row, hits, now);
-                    added.inspect(|added| check.record_hit(counters, added.slot, window, now));
+                    added.inspect(|added| check.record_hit_time(counters, added.slot, window, now));
                     Some(row)
                 }
                 Adjustment::Refund(_) if mode == SyncMode::Bounded || !entry.has_refunds => None,
@@ -106,7 +106,11 @@ impl Limiter {
             let check = WindowCheck { entry, charge, scope };
             let quota = check.quota(counters, window, None, now);
             let counts = counters.counts_of(&check.row_key(counters, window));
-            let counted = Counts { lease: 0, ..counts }.total_in(quota.mode);
+            let counted = RowCounts {
+                packed_lease: 0,
+                ..counts
+            }
+            .total_in(quota.mode);
             counted.saturating_add(hits) > quota.count_max
         })
     }
@@ -129,8 +133,8 @@ impl Limiter {
             .iter()
             .filter(|entry| entry.has_refunds)
         {
-            let row = self.row_of(entry, &charge, now);
-            if entry.schedule.at(row.window.start).mode != SyncMode::Bounded {
+            let row = self.row_key_for(entry, &charge, now);
+            if entry.schedule.policy_at(row.window.start).mode != SyncMode::Bounded {
                 self.counters.set_per_request_limit(&row, limit, now);
             }
         }
@@ -151,7 +155,7 @@ impl Limiter {
                 local_count: own,
                 used_hits: used,
                 limit,
-                replicas,
+                replica_count: replicas,
             }
         };
         let is_urgent = matches!(
@@ -194,10 +198,10 @@ impl Limiter {
                     reservation.add_window(state_index, &WindowCheck { entry, charge, scope }, state);
                 }
             } else if state.is_bucket()
-                && let Some(extra) = table.extra_limits(charge.rule)
+                && let Some(extra) = table.non_window_limits(charge.rule)
                 && let Some(bucket) = extra.bucket_of(&self.counters, charge.key, now)
             {
-                reservation.add_bucket(state_index, charge, bucket.for_key(charge.key));
+                reservation.add_bucket_hold(state_index, charge, bucket.for_key(charge.key));
             }
         }
         reservation
@@ -205,7 +209,7 @@ impl Limiter {
 
     /// Makes the hits that `decision` holds final, for a caller that sees no response.
     #[doc(hidden)]
-    pub fn settle_in_full(&self, charges: &[Charge], decision: &mut Decision, now: UnixMillis) {
+    pub fn commit_held_hits(&self, charges: &[Charge], decision: &mut Decision, now: UnixMillis) {
         let table = self.table.load();
         let is_held = |charge: &Charge| {
             let rule = table.rules.get(charge.rule);
@@ -220,7 +224,7 @@ impl Limiter {
         }
     }
 
-    /// Returns the cost of a request like [`Rule::hits_on_route`], but capped by the client's runtime limits if it has any.
+    /// Returns the cost of a request like [`Rule::hits_with_route_cost`], but capped by the client's runtime limits if it has any.
     #[doc(hidden)]
     #[must_use]
     pub fn request_cost(
@@ -231,7 +235,7 @@ impl Limiter {
         now: UnixMillis,
     ) -> Hits {
         if rule.options.hits.request_header.is_none() && rule.options.hits.by_method.is_empty() {
-            return rule.hits_on_route(route, method, headers);
+            return rule.hits_with_route_cost(route, method, headers);
         }
         let (table, counters, scope) = (self.table.load(), &*self.counters, LeaseScope::FREE);
         let windows = table.windows(charge.rule).iter().map(|entry| {
@@ -240,10 +244,10 @@ impl Limiter {
                 .limit
         });
         let bucket = table
-            .extra_limits(charge.rule)
+            .non_window_limits(charge.rule)
             .and_then(|extra| extra.bucket_of(counters, charge.key, now));
         let smallest = windows.chain(bucket.map(|bucket| bucket.shape.capacity)).min();
-        rule.capped_hits(smallest, route, method, headers)
+        rule.hits_capped_at_limit(smallest, route, method, headers)
     }
 
     /// Replaces the held hits with the actual cost, which `cost` computes from the rule index and the held hits. In a window,
@@ -256,12 +260,12 @@ impl Limiter {
         cost: impl Fn(usize, Hits) -> u64,
     ) -> SyncAction {
         let mut action = SyncAction::No;
-        let wakes = reservation.settle(cost, |settled| {
-            if let Some(state) = windows.get_mut(settled.state_index) {
+        let wakes = reservation.settle_holds(cost, |settled| {
+            if let Some(state) = windows.get_mut(settled.window_state_index) {
                 state.remaining = if state.is_window() {
                     state.limit.saturating_sub(settled.window_usage)
                 } else {
-                    (state.remaining + settled.held_hits).saturating_sub(settled.cost)
+                    (state.remaining + settled.held_hits).saturating_sub(settled.final_cost)
                 };
             }
             for row in &settled.changed_rows {

@@ -12,24 +12,24 @@ use crate::decide::waiting::WaitQueues;
 use crate::decide::window_check::{ReserveFailure, WindowCheck};
 use crate::lease::window::participants::LeaseScope;
 use crate::table::RowRef;
-use crate::table::tokens::Shortfall;
+use crate::table::tokens::TokenShortfall;
 
 impl Limiter {
     /// Returns whether the rows of [`Decision::short`] lack only leases, and no tokens of bounded mode.
     #[must_use]
-    pub fn awaits_confirmation(&self, shortfall: &[Shortfall]) -> bool {
+    pub fn awaits_confirmation(&self, shortfall: &[TokenShortfall]) -> bool {
         let is_bounded =
-            |shortfall: &Shortfall| self.counters.view(shortfall.row).is_some_and(|view| view.bounded);
+            |shortfall: &TokenShortfall| self.counters.view(shortfall.row).is_some_and(|view| view.bounded);
         !shortfall.is_empty() && !shortfall.iter().any(is_bounded)
     }
 
     /// Returns whether earlier waiting requests would leave too little of the row's limit for `shortfall`. Always false if it
     /// has several rows.
     #[must_use]
-    pub fn is_spoken_for(&self, shortfall: &[Shortfall], now: UnixMillis) -> bool {
+    pub fn is_spoken_for(&self, shortfall: &[TokenShortfall], now: UnixMillis) -> bool {
         let [shortfall] = shortfall else { return false };
         let row = self.counters.leased_row(shortfall.row, now);
-        let too_many = row.map(|row| (row.remaining() + 1).saturating_sub(shortfall.hits));
+        let too_many = row.map(|row| (row.remaining_hits() + 1).saturating_sub(shortfall.hits));
         too_many.is_some_and(|hits| self.waiting().is_spoken_for(shortfall.row, hits))
     }
 
@@ -56,12 +56,12 @@ impl Limiter {
     ) -> Arc<RuleTable> {
         let table = self.table.load();
         let retained =
-            first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_indices(first, charges));
+            first.filter(|first| !Arc::ptr_eq(first, &table) && !table.has_same_rule_indices(first, charges));
         Arc::clone(retained.unwrap_or(&table))
     }
 
     /// Returns the denial of `charges` by the exhausted `row`; `None` if they no longer count in it, as in a new window.
-    pub(crate) fn denial_by(
+    pub(crate) fn denial_by_row(
         &self,
         table: &RuleTable,
         charges: &[Charge],
@@ -73,8 +73,8 @@ impl Limiter {
         Some(self.denial_at(&checks, index, now))
     }
 
-    /// Like [`Limiter::denial_by`], for a request that cannot wait for the row of a new window.
-    pub(crate) fn final_denial_by(
+    /// Like [`Limiter::denial_by_row`], for a request that cannot wait for the row of a new window.
+    pub(crate) fn final_denial_by_row(
         &self,
         table: &RuleTable,
         charges: &[Charge],
@@ -98,17 +98,23 @@ impl Limiter {
     }
 
     fn denial_at(&self, checks: &[WindowCheck<'_>], index: usize, now: UnixMillis) -> Decision {
-        let mut decision = build_denial(checks, &self.counters, ReserveFailure::Full(index), false, now);
+        let mut decision = build_denial(
+            checks,
+            &self.counters,
+            ReserveFailure::WindowFull(index),
+            false,
+            now,
+        );
         decision.short.clear();
         decision
     }
 
     /// Asks replication for tokens or leases for the rows of [`Decision::short`]. Returns false if it has too many pending
     /// rows to accept them. The caller then wakes replication, and decides again when it is woken.
-    pub fn want(&self, shortfall: &[Shortfall]) -> bool {
+    pub fn want(&self, shortfall: &[TokenShortfall]) -> bool {
         shortfall
             .iter()
-            .all(|shortfall| self.counters.push_shortfall(*shortfall))
+            .all(|shortfall| self.counters.push_token_shortfall(*shortfall))
     }
 
     /// Returns the queues of the waiting requests.

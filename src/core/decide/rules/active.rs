@@ -52,7 +52,7 @@ impl Rules {
     }
 
     /// Returns the rule at each index, with `None` for a vacant one.
-    pub(crate) fn slots(&self) -> &[Option<Rule>] {
+    pub(crate) fn rules_by_index(&self) -> &[Option<Rule>] {
         &self.0
     }
 }

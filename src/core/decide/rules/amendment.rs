@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use weir_rules::{Rule, RuleId, UnixMillis, Windows};
+use weir_rules::{Rule, RuleId, UnixMillis, WindowLimits};
 
 use crate::table::schedule::PolicyStart;
 
@@ -10,7 +10,7 @@ use crate::table::schedule::PolicyStart;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Amendment {
     /// The rule's new windows; `None` restores the configured ones.
-    pub windows: Option<Windows>,
+    pub windows: Option<WindowLimits>,
     /// In bounded mode, the change applies to windows that start after this time.
     pub from: UnixMillis,
     /// Whether every live node knows of the change. Until then, a new bounded window has the lower of the two limits.
@@ -18,23 +18,23 @@ pub struct Amendment {
 }
 
 /// The times at which rule changes take effect for windows in bounded mode.
-pub(crate) struct ChangeTimes {
-    amended_starts: HashMap<RuleId, PolicyStart>,
+pub(crate) struct RuleChangeTimes {
+    amendment_start_times: HashMap<RuleId, PolicyStart>,
     /// The time for all windows without an amendment.
     default_from: UnixMillis,
 }
 
-impl ChangeTimes {
+impl RuleChangeTimes {
     /// Returns when the change takes effect for the windows of `id`.
     pub(crate) fn for_window(&self, id: RuleId) -> PolicyStart {
-        let amended = self.amended_starts.get(&id).copied();
+        let amended = self.amendment_start_times.get(&id).copied();
         amended.unwrap_or(PolicyStart::at(self.default_from))
     }
 }
 
 /// The configured rules and their runtime amendments.
 pub(crate) struct RuleInputs {
-    configured: Vec<Rule>,
+    configured_rules: Vec<Rule>,
     amendments: BTreeMap<String, Amendment>,
 }
 
@@ -42,41 +42,48 @@ impl RuleInputs {
     /// Creates the inputs without amendments.
     pub(crate) fn new(configured: Vec<Rule>) -> Self {
         Self {
-            configured,
+            configured_rules: configured,
             amendments: BTreeMap::new(),
         }
     }
 
     /// Replaces the configured rules, and returns the rules to activate. Amendments for the same names still apply.
-    pub(crate) fn configure(&mut self, configured: Vec<Rule>, from: UnixMillis) -> (Vec<Rule>, ChangeTimes) {
-        self.configured = configured;
+    pub(crate) fn replace_configured_rules(
+        &mut self,
+        configured: Vec<Rule>,
+        from: UnixMillis,
+    ) -> (Vec<Rule>, RuleChangeTimes) {
+        self.configured_rules = configured;
         let rules = self.rules();
         // A reload does not turn a pending amendment into an agreed one.
         let pending = self.change_times(&rules).filter(|(_, start)| !start.is_agreed);
         let amended = pending.map(|(id, start)| (id, PolicyStart { from, ..start }));
-        let times = ChangeTimes {
-            amended_starts: amended.collect(),
+        let times = RuleChangeTimes {
+            amendment_start_times: amended.collect(),
             default_from: from,
         };
         (rules, times)
     }
 
     /// Replaces all amendments, and returns the rules to activate.
-    pub(crate) fn amend(&mut self, amendments: BTreeMap<String, Amendment>) -> (Vec<Rule>, ChangeTimes) {
+    pub(crate) fn replace_amendments(
+        &mut self,
+        amendments: BTreeMap<String, Amendment>,
+    ) -> (Vec<Rule>, RuleChangeTimes) {
         let previous = self.rules();
         self.amendments = amendments;
         let rules = self.rules();
         // Both added and removed windows.
         let amended = self.change_times(&previous).chain(self.change_times(&rules));
-        let times = ChangeTimes {
-            amended_starts: amended.collect(),
+        let times = RuleChangeTimes {
+            amendment_start_times: amended.collect(),
             default_from: UnixMillis(0),
         };
         (rules, times)
     }
 
     /// Returns the windows that were set at runtime, by rule name.
-    pub(crate) fn amended_windows(&self) -> Vec<(String, Windows)> {
+    pub(crate) fn amended_windows(&self) -> Vec<(String, WindowLimits)> {
         let changed = self.amendments.iter();
         changed
             .filter_map(|(name, change)| Some((name.clone(), change.windows.clone()?)))
@@ -85,7 +92,7 @@ impl RuleInputs {
 
     /// Returns the rule `name` as configured.
     pub(crate) fn configured_rule(&self, name: &str) -> Option<&Rule> {
-        self.configured.iter().find(|rule| rule.name == name)
+        self.configured_rules.iter().find(|rule| rule.name == name)
     }
 
     /// Returns the configured rules with their amendments applied.
@@ -98,7 +105,7 @@ impl RuleInputs {
                 ..rule.clone()
             }
         };
-        self.configured.iter().map(amended).collect()
+        self.configured_rules.iter().map(amended).collect()
     }
 
     /// Returns when the change takes effect for each window of the amended `rules`.
@@ -120,7 +127,7 @@ impl RuleInputs {
 
 #[cfg(test)]
 mod tests {
-    use weir_rules::{Hits, KeyHash, SendThresholds, SyncMode};
+    use weir_rules::{GossipSendThresholds, Hits, KeyHash, SyncMode};
 
     use super::*;
     use crate::decide::decision::Charge;
@@ -128,21 +135,21 @@ mod tests {
 
     const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 
-    fn windows(texts: &[&str]) -> Windows {
+    fn parse_windows(texts: &[&str]) -> WindowLimits {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
-    fn limiter(mode: SyncMode) -> Limiter {
+    fn build_limiter(mode: SyncMode) -> Limiter {
         let rules = vec![
-            Rule::new("a", windows(&["3/minute", "5/hour"])),
-            Rule::new("b", windows(&["7/minute"])),
+            Rule::new("a", parse_windows(&["3/minute", "5/hour"])),
+            Rule::new("b", parse_windows(&["7/minute"])),
         ];
-        Limiter::new(rules, mode, SendThresholds::default(), 1024)
+        Limiter::new(rules, mode, GossipSendThresholds::default(), 1024)
     }
 
-    fn amendment(texts: Option<&[&str]>, from: u64) -> BTreeMap<String, Amendment> {
+    fn build_amendments(texts: Option<&[&str]>, from: u64) -> BTreeMap<String, Amendment> {
         let amendment = Amendment {
-            windows: texts.map(windows),
+            windows: texts.map(parse_windows),
             from: UnixMillis(from),
             is_agreed: true,
         };
@@ -160,7 +167,7 @@ mod tests {
     }
 
     /// Returns the limits that apply to a request at `now`.
-    fn limits(limiter: &Limiter, now: UnixMillis) -> Vec<u64> {
+    fn effective_limits(limiter: &Limiter, now: UnixMillis) -> Vec<u64> {
         let charges = [0, 1].map(|rule| Charge {
             rule,
             key: KeyHash(7),
@@ -172,35 +179,35 @@ mod tests {
 
     #[test]
     fn a_change_holds_at_once_outlives_a_reload_and_can_be_taken_back() {
-        let limiter = limiter(SyncMode::Gossip);
-        limiter.amend(amendment(Some(&["9/minute"]), NOW.0 + 5_000));
-        assert_eq!(limits(&limiter, NOW), [9, 7]);
+        let limiter = build_limiter(SyncMode::Gossip);
+        limiter.amend(build_amendments(Some(&["9/minute"]), NOW.0 + 5_000));
+        assert_eq!(effective_limits(&limiter, NOW), [9, 7]);
         let reloaded = vec![
-            Rule::new("a", windows(&["4/minute"])),
-            Rule::new("b", windows(&["8/minute"])),
+            Rule::new("a", parse_windows(&["4/minute"])),
+            Rule::new("b", parse_windows(&["8/minute"])),
         ];
         limiter.set_rules(reloaded, NOW);
-        assert_eq!(limits(&limiter, NOW), [9, 8]);
+        assert_eq!(effective_limits(&limiter, NOW), [9, 8]);
         assert_eq!(
             limiter.configured_rule("a").unwrap().windows,
-            windows(&["4/minute"])
+            parse_windows(&["4/minute"])
         );
-        limiter.amend(amendment(None, NOW.0));
-        assert_eq!(limits(&limiter, NOW), [4, 8]);
+        limiter.amend(build_amendments(None, NOW.0));
+        assert_eq!(effective_limits(&limiter, NOW), [4, 8]);
     }
 
     #[test]
     fn in_bounded_mode_a_change_holds_from_the_first_window_after_its_start_and_moves_no_other_rule() {
-        let limiter = limiter(SyncMode::Bounded);
+        let limiter = build_limiter(SyncMode::Bounded);
         let later = |seconds: u64| UnixMillis(NOW.0 + seconds * 1_000);
-        limiter.amend(amendment(Some(&["9/minute", "10/hour"]), NOW.0 + 61_000));
-        assert_eq!(limits(&limiter, NOW), [3, 5, 7]);
-        assert_eq!(limits(&limiter, later(60)), [3, 5, 7]);
-        assert_eq!(limits(&limiter, later(120)), [9, 5, 7]);
-        assert_eq!(limits(&limiter, later(3_600)), [9, 10, 7]);
+        limiter.amend(build_amendments(Some(&["9/minute", "10/hour"]), NOW.0 + 61_000));
+        assert_eq!(effective_limits(&limiter, NOW), [3, 5, 7]);
+        assert_eq!(effective_limits(&limiter, later(60)), [3, 5, 7]);
+        assert_eq!(effective_limits(&limiter, later(120)), [9, 5, 7]);
+        assert_eq!(effective_limits(&limiter, later(3_600)), [9, 10, 7]);
         // A reload that changes nothing of it leaves the plan as it is.
         limiter.set_rules(vec![limiter.configured_rule("a").unwrap()], NOW);
-        assert_eq!(limits(&limiter, later(60)), [3, 5]);
-        assert_eq!(limits(&limiter, later(120)), [9, 5]);
+        assert_eq!(effective_limits(&limiter, later(60)), [3, 5]);
+        assert_eq!(effective_limits(&limiter, later(120)), [9, 5]);
     }
 }

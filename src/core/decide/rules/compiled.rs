@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use weir_rules::{
-    Algorithm, CompanionKind, CountBy, Period, Rule, RuleId, RuleIds, RuleProperties, SyncMode, UnixMillis,
-    WindowLimit,
+    Algorithm, CompanionKind, CountBy, Period, Rule, RuleId, RuleIdHasher, RuleProperties, SyncMode,
+    UnixMillis, WindowLimit,
 };
 
 use super::active::{Rules, is_same_rule};
-use super::amendment::ChangeTimes;
-use super::non_window::{ExtraLimits, ban_state};
-use super::window::WindowEntry;
+use super::amendment::RuleChangeTimes;
+use super::non_window::{NonWindowLimits, ban_state};
+use super::window::CompiledWindow;
 use crate::clients::{self, ClientId, ClientRules, UsageMeter};
 use crate::counters::Counters;
 use crate::decide::decision::{Charge, WindowState};
@@ -21,7 +21,7 @@ use crate::decide::fail_policy::FailureModes;
 use crate::decide::headers::HeaderNames;
 use crate::decide::window_check::{WindowCheck, WindowChecks};
 use crate::lease::window::participants::LeaseScope;
-use crate::table::schedule::{Policy, RowRole, Schedule};
+use crate::table::schedule::{PolicySchedule, RowRole, WindowPolicy};
 
 /// The compiled rules under one cluster-wide mode. A change replaces the whole table.
 pub(crate) struct RuleTable {
@@ -40,8 +40,8 @@ pub(crate) struct RuleTable {
 /// The limits of one rule.
 #[derive(Default)]
 struct CompiledRule {
-    windows: SmallVec<[WindowEntry; 4]>,
-    extra_limits: Option<Box<ExtraLimits>>,
+    windows: SmallVec<[CompiledWindow; 4]>,
+    non_window_limits: Option<Box<NonWindowLimits>>,
     /// Whether the rule has one window, no extra limits and no operator bans.
     is_single_window: bool,
     client: Option<Box<ClientSettings>>,
@@ -61,7 +61,7 @@ pub(crate) struct ClientSettings {
 impl ClientSettings {
     /// Returns whether every request updates the client's name and tier.
     pub(crate) fn is_tracked(&self) -> bool {
-        self.properties.reports_usage || self.properties.tracks_tier
+        self.properties.reports_usage || self.properties.replicates_client_tier
     }
 }
 
@@ -78,13 +78,13 @@ impl RuleTable {
     }
 
     /// Returns the next table, with another mode. If the old or the new mode is bounded, windows that start at or before `from`
-    /// keep their policies: see [`Schedule::change`].
+    /// keep their policies: see [`PolicySchedule::with_policy_from`].
     pub(crate) fn with_mode(&self, mode: SyncMode, from: UnixMillis) -> Self {
         self.next_generation(
-            self.definitions(),
+            self.rule_definitions(),
             mode,
             self.on_failure,
-            |old, _, policy, period| old.change(policy, from, period),
+            |old, _, policy, period| old.with_policy_from(policy, from, period),
         )
     }
 
@@ -93,18 +93,18 @@ impl RuleTable {
     pub(crate) fn with_rules(
         &self,
         rules: Vec<Rule>,
-        starts: &ChangeTimes,
+        starts: &RuleChangeTimes,
         client_rules: Arc<ClientRules>,
     ) -> Self {
         let rules = (self.rules.replaced_by(rules), client_rules);
         self.next_generation(rules, self.mode, self.on_failure, |old, id, policy, period| {
-            old.change_if_different(policy, starts.for_window(id), period)
+            old.with_policy_if_different(policy, starts.for_window(id), period)
         })
     }
 
     /// Returns the next table, with another handling of requests that a mode cannot decide.
     pub(crate) fn with_failure_modes(&self, on_failure: FailureModes) -> Self {
-        self.next_generation(self.definitions(), self.mode, on_failure, |old, _, _, _| {
+        self.next_generation(self.rule_definitions(), self.mode, on_failure, |old, _, _, _| {
             old.clone()
         })
     }
@@ -115,7 +115,7 @@ impl RuleTable {
         self.next_generation(rules, self.mode, self.on_failure, |old, _, _, _| old.clone())
     }
 
-    fn definitions(&self) -> (Rules, Arc<ClientRules>) {
+    fn rule_definitions(&self) -> (Rules, Arc<ClientRules>) {
         (self.rules.clone(), Arc::clone(&self.client_rules))
     }
 
@@ -125,7 +125,7 @@ impl RuleTable {
         rules: (Rules, Arc<ClientRules>),
         mode: SyncMode,
         on_failure: FailureModes,
-        change: impl Fn(&Schedule, RuleId, Policy, Period) -> Schedule,
+        change: impl Fn(&PolicySchedule, RuleId, WindowPolicy, Period) -> PolicySchedule,
     ) -> Self {
         let old = self.schedules();
         let mut next = Self::build(
@@ -151,18 +151,18 @@ impl RuleTable {
         mode: SyncMode,
         on_failure: FailureModes,
         generation: u64,
-        schedule: impl Fn(RuleId, Policy, Period) -> Schedule,
+        schedule: impl Fn(RuleId, WindowPolicy, Period) -> PolicySchedule,
     ) -> Self {
-        let shared = shared_windows(&rules, &client_rules);
+        let shared = windows_shared_with_tiers(&rules, &client_rules);
         let entry = |rule: &Rule, window: &WindowLimit, client_limits: Option<RuleId>| {
-            let policy = Policy {
+            let policy = WindowPolicy {
                 limit: window.limit.hits(),
                 mode: rule.mode_in(mode),
             };
             let traits = client_rules.properties_of(rule);
             let shared_id = traits
                 .uses_parent_counters
-                .then(|| RuleIds::for_parent_rule(rule).id(&window.period.to_string()));
+                .then(|| RuleIdHasher::for_parent_rule(rule).id(&window.period.to_string()));
             let shared_id = shared_id.filter(|id| shared.contains(id));
             let id = shared_id.unwrap_or_else(|| rule.id(window.period));
             let slides = rule.options.algorithm == Algorithm::Sliding;
@@ -174,25 +174,25 @@ impl RuleTable {
             };
             schedule.report_period = Some(window.period)
                 .filter(|period| traits.reports_usage && traits.report_period.is_none_or(|it| it == *period));
-            schedule.has_key_limits = varies;
+            schedule.has_per_key_limits = varies;
             schedule.sliding_period = slides.then_some(window.period);
             let holds = rule.options.hits.is_known_later();
             let refunds = holds || rule.count_by == CountBy::Descriptor;
-            schedule.role = match (holds, refunds) {
+            schedule.row_role = match (holds, refunds) {
                 (true, _) => RowRole::SettledCosts,
-                (false, true) => RowRole::Refundable,
+                (false, true) => RowRole::RefundableHits,
                 (false, false) => RowRole::AdmittedHits,
             };
-            WindowEntry {
+            CompiledWindow {
                 is_sliding: slides,
                 has_holds: holds,
                 has_refunds: refunds,
-                has_adjusted_quota: slides || refunds || varies,
-                has_key_limits: varies,
+                can_quota_differ_from_limit: slides || refunds || varies,
+                has_per_key_limits: varies,
                 override_family: client_limits,
-                uses_parent_rows: shared_id.is_some(),
+                uses_parent_rule_rows: shared_id.is_some(),
                 on_failure: on_failure.with_overrides(rule.options.fails),
-                ..WindowEntry::new(id, window.period, schedule)
+                ..CompiledWindow::new(id, window.period, schedule)
             }
         };
         let entry_of = |rule: &Rule| {
@@ -205,12 +205,12 @@ impl RuleTable {
                     || clients::looks_like_credential(&rule.count_by),
                 has_operator_bans: client_rules.families_with_bans.contains(&family),
             };
-            let client_limits = client_rules.families_with_limits.get(&family).copied();
+            let client_limits = client_rules.families_with_limit_overrides.get(&family).copied();
             let windows = rule
                 .counted_windows()
                 .map(|window| entry(rule, window, client_limits));
             let windows: SmallVec<[_; 4]> = windows.collect();
-            let extra = ExtraLimits::for_rule(rule, rule.mode_in(mode), client_limits).map(Box::new);
+            let extra = NonWindowLimits::for_rule(rule, rule.mode_in(mode), client_limits).map(Box::new);
             CompiledRule {
                 is_single_window: windows.len() == 1 && extra.is_none() && !client.has_operator_bans,
                 client: Some(Box::new(client)),
@@ -222,11 +222,11 @@ impl RuleTable {
                     ))
                 }),
                 windows,
-                extra_limits: extra,
+                non_window_limits: extra,
             }
         };
         let entries: Vec<CompiledRule> = rules
-            .slots()
+            .rules_by_index()
             .iter()
             .map(|rule| rule.as_ref().map_or_else(CompiledRule::default, entry_of))
             .collect();
@@ -247,20 +247,20 @@ impl RuleTable {
 
     /// Returns the windows of a rule; empty if there is no active rule at that index.
     #[inline]
-    pub(crate) fn windows(&self, rule: usize) -> &[WindowEntry] {
+    pub(crate) fn windows(&self, rule: usize) -> &[CompiledWindow] {
         self.entries.get(rule).map_or(&[], |entry| &entry.windows)
     }
 
     /// Returns the window of a rule that has no other limit.
     #[inline]
-    pub(crate) fn single_window(&self, rule: usize) -> Option<&WindowEntry> {
+    pub(crate) fn single_window(&self, rule: usize) -> Option<&CompiledWindow> {
         let entry = self.entries.get(rule);
         entry.filter(|entry| entry.is_single_window)?.windows.first()
     }
 
     /// Returns the limits of a rule besides its windows.
-    pub(crate) fn extra_limits(&self, rule: usize) -> Option<&ExtraLimits> {
-        self.entries.get(rule)?.extra_limits.as_deref()
+    pub(crate) fn non_window_limits(&self, rule: usize) -> Option<&NonWindowLimits> {
+        self.entries.get(rule)?.non_window_limits.as_deref()
     }
 
     pub(crate) fn meter(&self, rule: usize) -> Option<&UsageMeter> {
@@ -316,13 +316,13 @@ impl RuleTable {
         bans.max_by_key(|state| state.window.end)
     }
 
-    pub(crate) fn all_extra_limits(&self) -> impl Iterator<Item = (usize, &ExtraLimits)> {
-        (0..self.entries.len()).filter_map(|rule| Some((rule, self.extra_limits(rule)?)))
+    pub(crate) fn all_non_window_limits(&self) -> impl Iterator<Item = (usize, &NonWindowLimits)> {
+        (0..self.entries.len()).filter_map(|rule| Some((rule, self.non_window_limits(rule)?)))
     }
 
     /// Returns whether each rule index in `charges` has the same rule in this table and the `earlier` one. Vacant indices are
     /// ignored.
-    pub(crate) fn keeps_indices(&self, earlier: &Self, charges: &[Charge]) -> bool {
+    pub(crate) fn has_same_rule_indices(&self, earlier: &Self, charges: &[Charge]) -> bool {
         charges.iter().all(|charge| {
             let rules = self.rules.get(charge.rule).zip(earlier.rules.get(charge.rule));
             rules.is_none_or(|(rule, old)| is_same_rule(old, rule))
@@ -330,9 +330,9 @@ impl RuleTable {
     }
 
     /// Returns all windows, with one entry for each counter ID.
-    fn all_windows(&self) -> impl Iterator<Item = &WindowEntry> {
+    fn all_windows(&self) -> impl Iterator<Item = &CompiledWindow> {
         let all = self.entries.iter().flat_map(|entry| &entry.windows);
-        all.filter(|entry| !entry.uses_parent_rows)
+        all.filter(|entry| !entry.uses_parent_rule_rows)
     }
 
     /// Returns a check for every window that `charges` count in, in order.
@@ -344,25 +344,25 @@ impl RuleTable {
         charges.iter().flat_map(checks).collect()
     }
 
-    pub(crate) fn schedules(&self) -> HashMap<RuleId, Schedule> {
-        let extras = self.all_extra_limits();
+    pub(crate) fn schedules(&self) -> HashMap<RuleId, PolicySchedule> {
+        let extras = self.all_non_window_limits();
         let mut schedules: HashMap<_, _> = extras.flat_map(|(_, extra)| extra.schedules()).collect();
         for entry in self.all_windows() {
             schedules.insert(entry.id, entry.schedule.clone());
             let mut add = |kind, role| {
                 let mut schedule = entry.schedule.clone();
-                schedule.role = role;
+                schedule.row_role = role;
                 // A report needs the refunds of a limit, but not its holds.
                 schedule.report_period = schedule.report_period.filter(|_| !entry.has_holds);
                 schedules.insert(entry.id.companion(kind), schedule);
             };
             if entry.has_holds {
-                add(CompanionKind::Holds, RowRole::Holds(entry.id));
+                add(CompanionKind::HeldHits, RowRole::HeldHitsOf(entry.id));
             }
             if entry.has_refunds {
                 add(
                     CompanionKind::Refunds,
-                    RowRole::Companion(entry.admission_row_id()),
+                    RowRole::CompanionRowOf(entry.admission_row_id()),
                 );
             }
         }
@@ -374,8 +374,8 @@ impl RuleTable {
         let (previous, latest) = (previous.schedules(), UnixMillis(u64::MAX));
         self.all_windows().any(|entry| {
             let (before, now) = (
-                previous.get(&entry.id).map(|schedule| schedule.at(latest)),
-                entry.schedule.at(latest),
+                previous.get(&entry.id).map(|schedule| schedule.policy_at(latest)),
+                entry.schedule.policy_at(latest),
             );
             before.is_some_and(|before| now.limit < before.limit || now.mode != before.mode)
         })
@@ -385,7 +385,7 @@ impl RuleTable {
     pub(crate) fn bounded_periods(&self, now: UnixMillis) -> Vec<Period> {
         let bounded = self
             .all_windows()
-            .filter(|entry| entry.schedule.is_bounded(now, entry.period));
+            .filter(|entry| entry.schedule.has_bounded_mode_window(now, entry.period));
         let mut periods: Vec<_> = bounded.map(|entry| entry.period).collect();
         periods.sort_unstable();
         periods.dedup();
@@ -394,13 +394,13 @@ impl RuleTable {
 }
 
 /// Returns the IDs of the windows that a rule shares with a tier.
-fn shared_windows(rules: &Rules, client_rules: &ClientRules) -> HashSet<RuleId> {
+fn windows_shared_with_tiers(rules: &Rules, client_rules: &ClientRules) -> HashSet<RuleId> {
     let tiers = rules
         .iter()
         .filter(|(_, rule)| client_rules.properties_of(rule).uses_parent_counters);
     let wanted = tiers.flat_map(|(_, tier)| {
         tier.counted_windows()
-            .map(|it| RuleIds::for_parent_rule(tier).id(&it.period.to_string()))
+            .map(|it| RuleIdHasher::for_parent_rule(tier).id(&it.period.to_string()))
     });
     let wanted: HashSet<_> = wanted.collect();
     let owners = rules.iter().filter(|_| !wanted.is_empty());

@@ -58,19 +58,19 @@ mod tests {
 
     use super::*;
 
-    fn networks(texts: &[&str]) -> Networks {
+    fn parse_networks(texts: &[&str]) -> Networks {
         texts.iter().map(|text| text.parse::<IpNet>().unwrap()).collect()
     }
 
     #[test]
     fn each_family_keeps_to_itself_and_a_mapped_address_is_the_one_it_maps() {
-        let all_v6 = networks(&["::/0"]);
+        let all_v6 = parse_networks(&["::/0"]);
         assert!(all_v6.contains("2001:db8::1".parse().unwrap()));
         assert!(!all_v6.contains("192.0.2.1".parse().unwrap()));
-        let v4 = networks(&["192.0.2.0/24"]);
+        let v4 = parse_networks(&["192.0.2.0/24"]);
         assert!(v4.contains("::ffff:192.0.2.1".parse().unwrap()));
         assert!(!v4.contains("::192.0.2.1".parse().unwrap()));
-        assert!(!networks(&[]).contains("::".parse().unwrap()));
+        assert!(!parse_networks(&[]).contains("::".parse().unwrap()));
     }
 
     proptest! {

@@ -4,9 +4,11 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use smallvec::SmallVec;
-use weir_rules::{CompanionKind, KeyHash, LimitKind, Period, Rule, RuleId, RuleIds, SyncMode, UnixMillis};
+use weir_rules::{
+    CompanionKind, KeyHash, LimitKind, Period, Rule, RuleId, RuleIdHasher, SyncMode, UnixMillis,
+};
 
-use super::window::WindowEntry;
+use super::window::CompiledWindow;
 use crate::counters::Counters;
 use crate::decide::decision::{Charge, DenialReason, NonWindowKind, WindowState};
 use crate::decide::window_check::seconds_until;
@@ -14,29 +16,29 @@ use crate::lease::bucket::balance::PoolShape;
 use crate::lease::bucket::shape::{Bucket, bucket_id, bucket_shape, client_shape};
 use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, PoolStatus, QueueLimit};
 use crate::table::register::Registers;
-use crate::table::schedule::{Policy, RowRole, Schedule};
+use crate::table::schedule::{PolicySchedule, RowRole, WindowPolicy};
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
 const CONCURRENCY_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The queue in which requests wait for earlier responses, under a rule that counts only some statuses. It fits the requests of
 /// several page loads, and times out before common client timeouts.
-const RESPONSE_QUEUE: QueueLimit = QueueLimit {
+const REFUND_WAIT_QUEUE_LIMIT: QueueLimit = QueueLimit {
     wait_max: Duration::from_secs(10),
     requests_max: 1_024,
 };
 
 /// The limits of a rule other than its windows: token bucket, concurrency limit, queue and ban.
-pub(crate) struct ExtraLimits {
+pub(crate) struct NonWindowLimits {
     pub(crate) pools: SmallVec<[PoolEntry; 2]>,
     pub(crate) queue: Option<QueueLimit>,
     /// The queue for requests that would fit if the outstanding holds were refunded. Set if most of the rule's holds are
     /// refunded.
-    pub(crate) response_queue: Option<QueueLimit>,
+    pub(crate) refund_wait_queue: Option<QueueLimit>,
     pub(crate) ban: Option<BanEntry>,
     /// The rule's family ID, if clients can have runtime limits.
     override_family: Option<RuleId>,
     /// The ID of the one-slot pool that orders the requests queued for a window.
-    queue_head_id: RuleId,
+    queue_head_pool_id: RuleId,
     /// The sync mode. Never bounded: a ban on a bounded rule is replicated by gossip.
     mode: SyncMode,
 }
@@ -59,30 +61,30 @@ pub(crate) struct BanEntry {
     pub(crate) id: RuleId,
     pub(crate) duration: Duration,
     /// The window that counts denials toward the ban.
-    pub(crate) denial_window: WindowEntry,
+    pub(crate) denial_counting_window: CompiledWindow,
 }
 
-impl ExtraLimits {
+impl NonWindowLimits {
     /// Returns the extra limits of `rule` in `mode`; `None` if windows alone decide its requests.
     pub(crate) fn for_rule(rule: &Rule, mode: SyncMode, override_family: Option<RuleId>) -> Option<Self> {
         let counts_statuses = rule.options.hits.has_status_filter();
         if rule.has_only_windows() && !counts_statuses {
             return None;
         }
-        let (mode, ids) = (mode.min(SyncMode::Gossip), RuleIds::for_rule(rule));
+        let (mode, ids) = (mode.min(SyncMode::Gossip), RuleIdHasher::for_rule(rule));
         let mut extra = Self {
             pools: SmallVec::new(),
             queue: None,
-            response_queue: None,
+            refund_wait_queue: None,
             ban: None,
             override_family,
-            queue_head_id: ids.id("queue"),
+            queue_head_pool_id: ids.id("queue"),
             mode,
         };
         for limit in &rule.windows {
             let (hits, period) = (limit.limit.hits(), limit.period);
             let mut add_pool = |id, shape: PoolShape| {
-                let is_shared = weir_rules::has_service_key(rule);
+                let is_shared = weir_rules::has_non_client_key(rule);
                 extra.pools.push(PoolEntry {
                     id,
                     stable_id: if shape.is_bucket() { ids.id("rate") } else { id },
@@ -104,23 +106,23 @@ impl ExtraLimits {
                 LimitKind::Ban { duration } => {
                     // The bans of a dry run must not apply once the rule is enforced.
                     let id = ids.id(if rule.options.shadow { "shadow-ban" } else { "ban" });
-                    let mut schedule = Schedule::from(Policy { limit: hits, mode });
-                    schedule.role = RowRole::Companion(id);
-                    let denials = WindowEntry::new(id.companion(CompanionKind::Denials), period, schedule);
+                    let mut schedule = PolicySchedule::from(WindowPolicy { limit: hits, mode });
+                    schedule.row_role = RowRole::CompanionRowOf(id);
+                    let denials = CompiledWindow::new(id.companion(CompanionKind::Denials), period, schedule);
                     extra.ban = Some(BanEntry {
                         id,
                         duration,
-                        denial_window: denials,
+                        denial_counting_window: denials,
                     });
                 }
                 // Windows are not extra limits.
                 _ => {}
             }
         }
-        let own = extra.queue.unwrap_or(RESPONSE_QUEUE);
-        extra.response_queue = counts_statuses.then_some(QueueLimit {
-            wait_max: own.wait_max.max(RESPONSE_QUEUE.wait_max),
-            requests_max: own.requests_max.max(RESPONSE_QUEUE.requests_max),
+        let own = extra.queue.unwrap_or(REFUND_WAIT_QUEUE_LIMIT);
+        extra.refund_wait_queue = counts_statuses.then_some(QueueLimit {
+            wait_max: own.wait_max.max(REFUND_WAIT_QUEUE_LIMIT.wait_max),
+            requests_max: own.requests_max.max(REFUND_WAIT_QUEUE_LIMIT.requests_max),
         });
         Some(extra)
     }
@@ -142,7 +144,7 @@ impl ExtraLimits {
         })
     }
 
-    /// Returns the bucket among [`ExtraLimits::pools_of`].
+    /// Returns the bucket among [`NonWindowLimits::pools_of`].
     pub(crate) fn bucket_of(&self, counters: &Counters, key: KeyHash, now: UnixMillis) -> Option<PoolEntry> {
         self.pools_of(counters, key, now)
             .find(|pool| pool.shape.is_bucket())
@@ -159,7 +161,7 @@ impl ExtraLimits {
     }
 
     /// Returns the schedules of the companion rows, which determine whether those are replicated.
-    pub(crate) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
+    pub(crate) fn schedules(&self) -> impl Iterator<Item = (RuleId, PolicySchedule)> {
         let pool_entries = self.pools.iter();
         let levels = pool_entries.map(|pool| (pool.id, CompanionKind::BucketLevel));
         let bans = self.ban.iter();
@@ -168,17 +170,17 @@ impl ExtraLimits {
         });
         levels.chain(bans).map(|(id, kind)| {
             let mode = self.mode;
-            let mut schedule = Schedule::from(Policy { limit: 1, mode });
-            schedule.role = RowRole::Companion(id);
+            let mut schedule = PolicySchedule::from(WindowPolicy { limit: 1, mode });
+            schedule.row_role = RowRole::CompanionRowOf(id);
             (id.companion(kind), schedule)
         })
     }
 
     /// Returns the local one-slot pool that the request at the head of the rule's queue holds.
-    pub(crate) fn queue_head_id(&self, key: KeyHash) -> PoolRef {
+    pub(crate) fn queue_head_pool_id(&self, key: KeyHash) -> PoolRef {
         PoolRef {
             key: PoolKey {
-                rule: self.queue_head_id,
+                rule: self.queue_head_pool_id,
                 key,
             },
             shape: PoolShape::slots(1),
@@ -204,13 +206,13 @@ impl ExtraLimits {
         };
         pools.chain(
             self.queue
-                .or(self.response_queue)
-                .map(|_| (self.queue_head_id, head)),
+                .or(self.refund_wait_queue)
+                .map(|_| (self.queue_head_pool_id, head)),
         )
     }
 
-    pub(crate) fn queue_id(&self) -> RuleId {
-        self.queue_head_id
+    pub(crate) fn queue_head_rule_id(&self) -> RuleId {
+        self.queue_head_pool_id
     }
 
     /// Returns the ban registers of `key`, if the rule bans.
@@ -263,7 +265,7 @@ impl PoolEntry {
     }
 
     /// Returns the pool's state for response headers. `rule` is the rule index.
-    pub(crate) fn state(
+    pub(crate) fn to_window_state(
         self,
         rule: usize,
         status: PoolStatus,
@@ -284,7 +286,7 @@ impl PoolEntry {
             period: period_of(period),
             window: kind.encode(reset.max(now)),
             limit: self.shape.capacity,
-            remaining: if is_denied { 0 } else { status.available },
+            remaining: if is_denied { 0 } else { status.available_capacity },
             reset_seconds: seconds_until(reset, now),
         }
     }

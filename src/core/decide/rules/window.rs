@@ -9,41 +9,41 @@ use weir_rules::{CompanionKind, KeyHash, Period, RuleId, SyncMode, UnixMillis, W
 
 use crate::decide::fail_policy::FailureModes;
 use crate::table::CounterTable;
-use crate::table::schedule::Schedule;
+use crate::table::schedule::PolicySchedule;
 use crate::table::sliding::WindowUsage;
-use crate::table::storage::group::{Group, GroupSource};
+use crate::table::storage::group::{GroupCreationCause, RowGroup};
 
 /// One window of one rule.
-pub(crate) struct WindowEntry {
+pub(crate) struct CompiledWindow {
     pub(crate) id: RuleId,
     pub(crate) period: Period,
-    pub(crate) schedule: Schedule,
+    pub(crate) schedule: PolicySchedule,
     /// Whether the window slides, so that the previous window still counts.
     pub(crate) is_sliding: bool,
     /// Whether requests hold hits in this window until their responses are known.
     pub(crate) has_holds: bool,
     /// Whether hits can be refunded.
     pub(crate) has_refunds: bool,
-    /// Whether the quota of a key can differ from the limit: `is_sliding`, `has_refunds` or `has_key_limits` is set.
-    pub(crate) has_adjusted_quota: bool,
+    /// Whether the quota of a key can differ from the limit: `is_sliding`, `has_refunds` or `has_per_key_limits` is set.
+    pub(crate) can_quota_differ_from_limit: bool,
     /// Whether keys can have different limits, by tier or by runtime change.
-    pub(crate) has_key_limits: bool,
+    pub(crate) has_per_key_limits: bool,
     /// The rule's family ID, if clients can have runtime limits.
     pub(crate) override_family: Option<RuleId>,
     /// Whether this is a tier's window that counts in the rows of its parent rule.
-    pub(super) uses_parent_rows: bool,
+    pub(super) uses_parent_rule_rows: bool,
     pub(crate) on_failure: FailureModes,
     /// The row group of the current window, cached to avoid calendar and registry lookups.
-    pub(super) current_group: ArcSwapOption<Group>,
+    pub(super) current_row_group: ArcSwapOption<RowGroup>,
     /// The window and the salt of the current group, which are all that a decision needs if the row exists.
     pub(super) cached_window: CachedWindow,
     /// The row group of the previous window, cached for sliding windows.
-    pub(super) previous: ArcSwapOption<Group>,
+    pub(super) previous_window: ArcSwapOption<RowGroup>,
 }
 
-impl WindowEntry {
+impl CompiledWindow {
     /// Returns a fixed window without refunds.
-    pub(crate) fn new(id: RuleId, period: Period, schedule: Schedule) -> Self {
+    pub(crate) fn new(id: RuleId, period: Period, schedule: PolicySchedule) -> Self {
         Self {
             id,
             period,
@@ -51,21 +51,21 @@ impl WindowEntry {
             is_sliding: false,
             has_holds: false,
             has_refunds: false,
-            has_adjusted_quota: false,
-            has_key_limits: false,
+            can_quota_differ_from_limit: false,
+            has_per_key_limits: false,
             override_family: None,
-            uses_parent_rows: false,
+            uses_parent_rule_rows: false,
             on_failure: FailureModes::default(),
-            current_group: ArcSwapOption::empty(),
+            current_row_group: ArcSwapOption::empty(),
             cached_window: CachedWindow::default(),
-            previous: ArcSwapOption::empty(),
+            previous_window: ArcSwapOption::empty(),
         }
     }
 
     /// Returns the ID of the rows that requests count in when they are admitted.
     pub(crate) fn admission_row_id(&self) -> RuleId {
         if self.has_holds {
-            self.id.companion(CompanionKind::Holds)
+            self.id.companion(CompanionKind::HeldHits)
         } else {
             self.id
         }
@@ -73,50 +73,54 @@ impl WindowEntry {
 
     /// Returns the row group of the window that contains `now`; `None` if the maximum number of groups is reached.
     #[inline]
-    pub(crate) fn group_at(&self, counters: &CounterTable, now: UnixMillis) -> Guard<Option<Arc<Group>>> {
-        let current = self.current_group.load();
+    pub(crate) fn row_group_at(
+        &self,
+        counters: &CounterTable,
+        now: UnixMillis,
+    ) -> Guard<Option<Arc<RowGroup>>> {
+        let current = self.current_row_group.load();
         match &*current {
             Some(group) if group.window.contains(now) && !group.is_closed() => current,
-            _ => Guard::from_inner(self.advance_group(counters, now)),
+            _ => Guard::from_inner(self.advance_row_group(counters, now)),
         }
     }
 
     #[cold]
-    fn advance_group(&self, counters: &CounterTable, now: UnixMillis) -> Option<Arc<Group>> {
-        let group = counters.group(
+    fn advance_row_group(&self, counters: &CounterTable, now: UnixMillis) -> Option<Arc<RowGroup>> {
+        let group = counters.find_or_create_group(
             self.admission_row_id(),
             self.period.window_at(now),
-            GroupSource::Request,
+            GroupCreationCause::LocalRequest,
             now,
         );
-        self.current_group.store(group.clone());
+        self.current_row_group.store(group.clone());
         if let Some(group) = &group {
-            self.cached_window.store(group.window, group.salt());
+            self.cached_window.store(group.window, group.fingerprint_salt());
         }
         group
     }
 
     /// Returns the known count of `key` in the window before `window`.
-    pub(crate) fn previous(
+    pub(crate) fn previous_window(
         &self,
         counters: &CounterTable,
         window: Window,
         key: KeyHash,
         mode: SyncMode,
     ) -> WindowUsage {
-        let known = self.previous.load();
+        let known = self.previous_window.load();
         if let Some(group) = &*known
             && group.window.end == window.start
             && !group.is_closed()
         {
-            return counters.usage(group, key, mode);
+            return counters.window_usage(group, key, mode);
         }
         // The group may have been created only now, by hits that peers reported.
         let Some(group) = counters.find_group(self.id, self.period.window_before(window)) else {
             return WindowUsage::default();
         };
-        let counted = counters.usage(&group, key, mode);
-        self.previous.store(Some(group));
+        let counted = counters.window_usage(&group, key, mode);
+        self.previous_window.store(Some(group));
         counted
     }
 

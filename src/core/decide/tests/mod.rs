@@ -14,7 +14,7 @@ use http::HeaderMap;
 use proptest::prelude::*;
 use smallvec::SmallVec;
 use weir_rules::{
-    CountBy, HeaderSettings, Hits, KeyHash, RowKey, Rule, SendThresholds, SyncMode, UnixMillis,
+    CountBy, GossipSendThresholds, HeaderSettings, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis,
 };
 
 use super::*;
@@ -23,15 +23,15 @@ use crate::table::RowRef;
 pub(crate) const NOW: UnixMillis = UnixMillis(1_700_000_012_345);
 pub(crate) const ALICE: KeyHash = KeyHash(0x1234_5678_9abc_def0_0fed_cba9_8765_4321);
 
-pub(crate) fn rule(name: &str, windows: &[&str]) -> Rule {
+pub(crate) fn parse_rule(name: &str, windows: &[&str]) -> Rule {
     Rule::new(name, windows.iter().map(|text| text.parse().unwrap()))
 }
 
-pub(crate) fn limiter(rules: Vec<Rule>, mode: SyncMode) -> Limiter {
-    Limiter::new(rules, mode, SendThresholds::default(), 1_000)
+pub(crate) fn build_limiter(rules: Vec<Rule>, mode: SyncMode) -> Limiter {
+    Limiter::new(rules, mode, GossipSendThresholds::default(), 1_000)
 }
 
-pub(crate) fn charge(rule: usize) -> Charge {
+pub(crate) fn charge_for_rule(rule: usize) -> Charge {
     Charge {
         rule,
         key: ALICE,
@@ -43,11 +43,11 @@ pub(crate) fn is_admitted(decision: &Decision) -> bool {
     decision.outcome == Outcome::Admitted
 }
 
-pub(crate) fn remaining(decision: &Decision) -> Vec<u64> {
+pub(crate) fn remaining_per_window(decision: &Decision) -> Vec<u64> {
     decision.windows.iter().map(|window| window.remaining).collect()
 }
 
-pub(crate) fn row(limiter: &Limiter, rule: &Rule, at: UnixMillis) -> RowRef {
+pub(crate) fn find_row(limiter: &Limiter, rule: &Rule, at: UnixMillis) -> RowRef {
     let period = rule.windows[0].period;
     let key = RowKey {
         rule: rule.id(period),
@@ -59,15 +59,18 @@ pub(crate) fn row(limiter: &Limiter, rule: &Rule, at: UnixMillis) -> RowRef {
 
 #[test]
 fn five_pass_and_the_sixth_does_not_until_the_next_window() {
-    let limiter = limiter(vec![rule("a", &["5/minute"])], SyncMode::Gossip);
+    let limiter = build_limiter(vec![parse_rule("a", &["5/minute"])], SyncMode::Gossip);
     for left in (0..5).rev() {
-        let decision = limiter.check(&[charge(0)], NOW);
-        assert_eq!((is_admitted(&decision), remaining(&decision)), (true, vec![left]));
+        let decision = limiter.check(&[charge_for_rule(0)], NOW);
+        assert_eq!(
+            (is_admitted(&decision), remaining_per_window(&decision)),
+            (true, vec![left])
+        );
         assert_eq!(decision.created, left == 4);
     }
-    let denied = limiter.check(&[charge(0)], NOW);
+    let denied = limiter.check(&[charge_for_rule(0)], NOW);
     assert_eq!(
-        (denied.outcome, remaining(&denied)),
+        (denied.outcome, remaining_per_window(&denied)),
         (Outcome::Denied { window: 0 }, vec![0])
     );
     let window = denied.windows[0].window;
@@ -76,50 +79,60 @@ fn five_pass_and_the_sixth_does_not_until_the_next_window() {
         window.end.since(NOW).as_millis().div_ceil(1000) as u64
     );
     let last = UnixMillis(window.end.0 - 1);
-    assert_eq!(limiter.check(&[charge(0)], last).windows[0].reset_seconds, 1);
-    assert!(!is_admitted(&limiter.check(&[charge(0)], last)));
-    assert!(is_admitted(&limiter.check(&[charge(0)], window.end)));
+    assert_eq!(
+        limiter.check(&[charge_for_rule(0)], last).windows[0].reset_seconds,
+        1
+    );
+    assert!(!is_admitted(&limiter.check(&[charge_for_rule(0)], last)));
+    assert!(is_admitted(&limiter.check(&[charge_for_rule(0)], window.end)));
     // A clock that is a little behind still finds the former window full.
-    assert!(!is_admitted(&limiter.check(&[charge(0)], last)));
+    assert!(!is_admitted(&limiter.check(&[charge_for_rule(0)], last)));
 }
 
 #[test]
 fn a_denied_request_counts_in_no_window_and_shows_what_is_unconsumed_elsewhere() {
-    let limiter = limiter(
-        vec![rule("a", &["2/second", "100/minute"]), rule("b", &["50/hour"])],
+    let limiter = build_limiter(
+        vec![
+            parse_rule("a", &["2/second", "100/minute"]),
+            parse_rule("b", &["50/hour"]),
+        ],
         SyncMode::Gossip,
     );
-    let both = [charge(0), charge(1)];
-    assert_eq!(remaining(&limiter.check(&both, NOW)), [1, 99, 49]);
-    assert_eq!(remaining(&limiter.check(&both, NOW)), [0, 98, 48]);
+    let both = [charge_for_rule(0), charge_for_rule(1)];
+    assert_eq!(remaining_per_window(&limiter.check(&both, NOW)), [1, 99, 49]);
+    assert_eq!(remaining_per_window(&limiter.check(&both, NOW)), [0, 98, 48]);
     for _ in 0..10 {
         let denied = limiter.check(&both, NOW);
         assert_eq!(denied.outcome, Outcome::Denied { window: 0 });
-        assert_eq!(remaining(&denied), [0, 98, 48]);
+        assert_eq!(remaining_per_window(&denied), [0, 98, 48]);
         assert_eq!(denied.due, SyncAction::No);
     }
     let next = NOW.plus(Duration::from_secs(1));
-    assert_eq!(remaining(&limiter.check(&both, next)), [1, 97, 47]);
+    assert_eq!(remaining_per_window(&limiter.check(&both, next)), [1, 97, 47]);
 }
 
 #[test]
 fn of_several_windows_that_stop_a_request_the_one_that_resets_last_is_named() {
-    let limiter = limiter(
-        vec![rule("a", &["1/second", "1/hour", "5/day"])],
+    let limiter = build_limiter(
+        vec![parse_rule("a", &["1/second", "1/hour", "5/day"])],
         SyncMode::Gossip,
     );
-    assert!(is_admitted(&limiter.check(&[charge(0)], NOW)));
-    let denied = limiter.check(&[charge(0)], NOW);
+    assert!(is_admitted(&limiter.check(&[charge_for_rule(0)], NOW)));
+    let denied = limiter.check(&[charge_for_rule(0)], NOW);
     assert_eq!(
-        (denied.outcome, remaining(&denied)),
+        (denied.outcome, remaining_per_window(&denied)),
         (Outcome::Denied { window: 1 }, vec![0, 0, 4])
     );
 }
 
 #[test]
 fn a_request_without_rules_or_with_a_removed_one_passes_and_shows_nothing() {
-    let limiter = limiter(vec![], SyncMode::Gossip);
-    for charges in [&[][..], &[charge(0)], &[charge(3), charge(4)]] {
+    let limiter = build_limiter(vec![], SyncMode::Gossip);
+    for charges in [
+        &[][..],
+        &[charge_for_rule(0)],
+        &[charge_for_rule(3), charge_for_rule(4)],
+    ] {
         let decision = limiter.check(charges, NOW);
         assert!(is_admitted(&decision) && decision.windows.is_empty());
     }
@@ -127,26 +140,38 @@ fn a_request_without_rules_or_with_a_removed_one_passes_and_shows_nothing() {
 
 #[test]
 fn peers_hits_count_in_gossip_mode_only_and_are_remembered_in_local_mode() {
-    let a = rule("a", &["5/minute"]);
-    let limiter = limiter(vec![a.clone()], SyncMode::Local);
-    limiter.counters().store_peers(row(&limiter, &a, NOW), 4);
-    assert_eq!(remaining(&limiter.check(&[charge(0)], NOW)), [4]);
+    let a = parse_rule("a", &["5/minute"]);
+    let limiter = build_limiter(vec![a.clone()], SyncMode::Local);
+    limiter.counters().store_peers(find_row(&limiter, &a, NOW), 4);
+    assert_eq!(
+        remaining_per_window(&limiter.check(&[charge_for_rule(0)], NOW)),
+        [4]
+    );
     limiter.set_mode(SyncMode::Gossip, NOW);
     assert_eq!(limiter.mode(), SyncMode::Gossip);
-    assert_eq!(remaining(&limiter.check(&[charge(0)], NOW)), [0]);
-    assert!(!is_admitted(&limiter.check(&[charge(0)], NOW)));
+    assert_eq!(
+        remaining_per_window(&limiter.check(&[charge_for_rule(0)], NOW)),
+        [0]
+    );
+    assert!(!is_admitted(&limiter.check(&[charge_for_rule(0)], NOW)));
     limiter.set_mode(SyncMode::Local, NOW);
-    assert_eq!(remaining(&limiter.check(&[charge(0)], NOW)), [3]);
+    assert_eq!(
+        remaining_per_window(&limiter.check(&[charge_for_rule(0)], NOW)),
+        [3]
+    );
 }
 
 #[test]
 fn local_rows_wait_for_no_replication_until_gossip_comes_on() {
     let overridden = Rule {
         mode: Some(SyncMode::Local),
-        ..rule("b", &["5/minute"])
+        ..parse_rule("b", &["5/minute"])
     };
-    let limiter = limiter(vec![rule("a", &["5/minute"]), overridden], SyncMode::Local);
-    assert_eq!(limiter.check(&[charge(0), charge(1)], NOW).due, SyncAction::No);
+    let limiter = build_limiter(vec![parse_rule("a", &["5/minute"]), overridden], SyncMode::Local);
+    assert_eq!(
+        limiter.check(&[charge_for_rule(0), charge_for_rule(1)], NOW).due,
+        SyncAction::No
+    );
     assert_eq!(limiter.counters().take_changed(), None);
     limiter.set_mode(SyncMode::Gossip, NOW);
     let views = std::iter::from_fn(|| limiter.counters().take_changed())
@@ -154,20 +179,20 @@ fn local_rows_wait_for_no_replication_until_gossip_comes_on() {
     let mut replicated: Vec<_> = views.map(|view| (view.own, view.replicated)).collect();
     replicated.sort_unstable();
     assert_eq!(replicated, [(1, false), (1, true)]);
-    assert_eq!(limiter.check(&[charge(0)], NOW).due, SyncAction::Await);
+    assert_eq!(limiter.check(&[charge_for_rule(0)], NOW).due, SyncAction::Await);
     assert!(limiter.counters().take_changed().is_some());
     assert_eq!(limiter.counters().take_changed(), None);
 }
 
 #[test]
 fn a_change_is_due_near_the_limit_and_not_far_from_it_or_once_published() {
-    let a = rule("a", &["1000/minute"]);
-    let limiter = limiter(vec![a.clone()], SyncMode::Gossip);
+    let a = parse_rule("a", &["1000/minute"]);
+    let limiter = build_limiter(vec![a.clone()], SyncMode::Gossip);
     limiter.set_replicas(2);
-    let row = row(&limiter, &a, NOW);
+    let row = find_row(&limiter, &a, NOW);
     let due: Vec<u64> = (1..=1000)
         .filter(|_| {
-            let due = limiter.check(&[charge(0)], NOW).due.is_due();
+            let due = limiter.check(&[charge_for_rule(0)], NOW).due.is_due();
             if due {
                 limiter
                     .counters()
@@ -195,18 +220,24 @@ fn a_change_is_due_near_the_limit_and_not_far_from_it_or_once_published() {
 
 #[test]
 fn a_changed_limit_applies_at_once_and_keeps_the_count() {
-    let limiter = limiter(vec![rule("a", &["5/minute"])], SyncMode::Gossip);
-    (0..3).for_each(|_| assert!(is_admitted(&limiter.check(&[charge(0)], NOW))));
-    limiter.set_rules(vec![rule("new", &["9/minute"]), rule("a", &["3/minute"])], NOW);
-    assert!(!is_admitted(&limiter.check(&[charge(0)], NOW)));
-    limiter.set_rules(vec![rule("a", &["7/minute"])], NOW);
-    assert_eq!(remaining(&limiter.check(&[charge(0)], NOW)), [3]);
+    let limiter = build_limiter(vec![parse_rule("a", &["5/minute"])], SyncMode::Gossip);
+    (0..3).for_each(|_| assert!(is_admitted(&limiter.check(&[charge_for_rule(0)], NOW))));
+    limiter.set_rules(
+        vec![parse_rule("new", &["9/minute"]), parse_rule("a", &["3/minute"])],
+        NOW,
+    );
+    assert!(!is_admitted(&limiter.check(&[charge_for_rule(0)], NOW)));
+    limiter.set_rules(vec![parse_rule("a", &["7/minute"])], NOW);
+    assert_eq!(
+        remaining_per_window(&limiter.check(&[charge_for_rule(0)], NOW)),
+        [3]
+    );
 }
 
 #[test]
 fn a_charge_that_was_worked_out_by_the_former_rules_counts_for_no_other_rule() {
-    let limiter = limiter(
-        vec![rule("a", &["5/minute"]), rule("b", &["5/minute"])],
+    let limiter = build_limiter(
+        vec![parse_rule("a", &["5/minute"]), parse_rule("b", &["5/minute"])],
         SyncMode::Local,
     );
     let places = |limiter: &Limiter| -> Vec<(usize, String)> {
@@ -216,17 +247,26 @@ fn a_charge_that_was_worked_out_by_the_former_rules_counts_for_no_other_rule() {
             .map(|(place, rule)| (place, rule.name.clone()))
             .collect()
     };
-    limiter.set_rules(vec![rule("c", &["1/minute"]), rule("b", &["2/minute"])], NOW);
+    limiter.set_rules(
+        vec![parse_rule("c", &["1/minute"]), parse_rule("b", &["2/minute"])],
+        NOW,
+    );
     assert_eq!(places(&limiter), [(1, "b".to_owned()), (2, "c".to_owned())]);
     // Who was about to charge a is not limited by what came in its stead, and b is still b.
     for _ in 0..9 {
-        let decision = limiter.check(&[charge(0)], NOW);
+        let decision = limiter.check(&[charge_for_rule(0)], NOW);
         assert!(is_admitted(&decision) && decision.windows.is_empty());
     }
-    assert_eq!(remaining(&limiter.check(&[charge(1)], NOW)), [1]);
+    assert_eq!(
+        remaining_per_window(&limiter.check(&[charge_for_rule(1)], NOW)),
+        [1]
+    );
     // Places are used again, by the next change at the earliest.
     for name in (0..100).map(|number| number.to_string()) {
-        limiter.set_rules(vec![rule(&name, &["1/minute"]), rule("b", &["2/minute"])], NOW);
+        limiter.set_rules(
+            vec![parse_rule(&name, &["1/minute"]), parse_rule("b", &["2/minute"])],
+            NOW,
+        );
         assert!(
             places(&limiter).iter().all(|(place, _)| *place < 4),
             "{:?}",
@@ -236,7 +276,7 @@ fn a_charge_that_was_worked_out_by_the_former_rules_counts_for_no_other_rule() {
     // Counted by something else, a rule of the same name is another.
     let by_path = Rule {
         count_by: CountBy::Path,
-        ..rule("b", &["2/minute"])
+        ..parse_rule("b", &["2/minute"])
     };
     limiter.set_rules(vec![by_path], NOW);
     assert!(places(&limiter)[0].0 != 1);
@@ -244,14 +284,14 @@ fn a_charge_that_was_worked_out_by_the_former_rules_counts_for_no_other_rule() {
 
 #[test]
 fn hits_weigh_and_those_that_do_not_fit_leave_room_for_those_that_do() {
-    let limiter = limiter(vec![rule("a", &["10/minute"])], SyncMode::Local);
+    let limiter = build_limiter(vec![parse_rule("a", &["10/minute"])], SyncMode::Local);
     let weighing = |hits| Charge {
         hits: Hits::try_new(hits).unwrap(),
-        ..charge(0)
+        ..charge_for_rule(0)
     };
-    assert_eq!(remaining(&limiter.check(&[weighing(7)], NOW)), [3]);
+    assert_eq!(remaining_per_window(&limiter.check(&[weighing(7)], NOW)), [3]);
     assert!(!is_admitted(&limiter.check(&[weighing(4)], NOW)));
-    assert_eq!(remaining(&limiter.check(&[weighing(3)], NOW)), [0]);
+    assert_eq!(remaining_per_window(&limiter.check(&[weighing(3)], NOW)), [0]);
     assert!(!is_admitted(&limiter.check(&[weighing(4096)], NOW)));
 }
 
@@ -279,8 +319,11 @@ fn admitted_by_eight_threads(limiter: &Limiter, charges: &[Charge]) -> u64 {
 #[test]
 fn eight_threads_admit_exactly_the_limit_of_one_window() {
     for limit in [1, 7, 500, 20_000] {
-        let limiter = limiter(vec![rule("a", &[&format!("{limit}/minute")])], SyncMode::Local);
-        assert_eq!(admitted_by_eight_threads(&limiter, &[charge(0)]), limit);
+        let limiter = build_limiter(
+            vec![parse_rule("a", &[&format!("{limit}/minute")])],
+            SyncMode::Local,
+        );
+        assert_eq!(admitted_by_eight_threads(&limiter, &[charge_for_rule(0)]), limit);
     }
 }
 
@@ -293,12 +336,12 @@ fn eight_threads_admit_exactly_the_least_of_three_windows_and_count_it_in_all() 
             format!("{}/day", limit + 1),
         ];
         let windows = windows.iter().map(String::as_str).collect::<Vec<_>>();
-        let rules = vec![rule("a", &windows), rule("b", &["100000/day"])];
-        let limiter = limiter(rules, SyncMode::Gossip);
-        let charges = [charge(0), charge(1)];
+        let rules = vec![parse_rule("a", &windows), parse_rule("b", &["100000/day"])];
+        let limiter = build_limiter(rules, SyncMode::Gossip);
+        let charges = [charge_for_rule(0), charge_for_rule(1)];
         assert_eq!(admitted_by_eight_threads(&limiter, &charges), limit);
         let denied = limiter.check(&charges, NOW);
-        assert_eq!(remaining(&denied), [3, 0, 1, 100_000 - limit]);
+        assert_eq!(remaining_per_window(&denied), [3, 0, 1, 100_000 - limit]);
         limiter
             .counters()
             .for_each_live(|_, view| assert_eq!(view.own, limit));
@@ -323,9 +366,9 @@ fn headers_of(limiter: &Limiter, decision: &Decision) -> Vec<String> {
 
 #[test]
 fn headers_are_kongs_on_admission_and_on_denial() {
-    let limiter = limiter(vec![rule("a", &["5/minute", "6/hour"])], SyncMode::Gossip);
+    let limiter = build_limiter(vec![parse_rule("a", &["5/minute", "6/hour"])], SyncMode::Gossip);
     let reset = |decision: &Decision, at: usize| decision.windows[at].reset_seconds;
-    let decision = limiter.check(&[charge(0)], NOW);
+    let decision = limiter.check(&[charge_for_rule(0)], NOW);
     let expected = [
         "ratelimit-limit: 5".to_owned(),
         "ratelimit-remaining: 4".to_owned(),
@@ -336,8 +379,8 @@ fn headers_are_kongs_on_admission_and_on_denial() {
         "x-ratelimit-remaining-minute: 4".to_owned(),
     ];
     assert_eq!(headers_of(&limiter, &decision), expected);
-    (0..4).for_each(|_| assert!(is_admitted(&limiter.check(&[charge(0)], NOW))));
-    let denied = limiter.check(&[charge(0)], NOW);
+    (0..4).for_each(|_| assert!(is_admitted(&limiter.check(&[charge_for_rule(0)], NOW))));
+    let denied = limiter.check(&[charge_for_rule(0)], NOW);
     let expected = [
         "ratelimit-limit: 5".to_owned(),
         "ratelimit-remaining: 0".to_owned(),
@@ -354,11 +397,14 @@ fn headers_are_kongs_on_admission_and_on_denial() {
 #[test]
 fn the_generic_headers_of_equally_tight_windows_are_of_the_longer_and_other_lengths_are_named_by_their_seconds()
  {
-    let limiter = limiter(
-        vec![rule("a", &["5/10s", "5/month"]), rule("b", &["3/10s", "9/1m30s"])],
+    let limiter = build_limiter(
+        vec![
+            parse_rule("a", &["5/10s", "5/month"]),
+            parse_rule("b", &["3/10s", "9/1m30s"]),
+        ],
         SyncMode::Gossip,
     );
-    let decision = limiter.check(&[charge(0), charge(1)], NOW);
+    let decision = limiter.check(&[charge_for_rule(0), charge_for_rule(1)], NOW);
     let lines = headers_of(&limiter, &decision);
     // Two rules of ten seconds: the tighter one shows.
     for line in [
@@ -369,7 +415,7 @@ fn the_generic_headers_of_equally_tight_windows_are_of_the_longer_and_other_leng
     ] {
         assert!(lines.iter().any(|l| l == line), "no `{line}` in {lines:?}");
     }
-    let decision = limiter.check(&[charge(0)], NOW);
+    let decision = limiter.check(&[charge_for_rule(0)], NOW);
     let lines = headers_of(&limiter, &decision);
     assert!(
         lines.contains(&format!("ratelimit-reset: {}", decision.windows[1].reset_seconds)),
@@ -379,8 +425,11 @@ fn the_generic_headers_of_equally_tight_windows_are_of_the_longer_and_other_leng
 
 #[test]
 fn headers_call_thirty_days_a_month_as_kongs_do_and_tell_of_the_tighter_where_both_are_limited() {
-    let limiter = limiter(vec![rule("a", &["3/30d", "5/month", "9/365d"])], SyncMode::Gossip);
-    let lines = headers_of(&limiter, &limiter.check(&[charge(0)], NOW));
+    let limiter = build_limiter(
+        vec![parse_rule("a", &["3/30d", "5/month", "9/365d"])],
+        SyncMode::Gossip,
+    );
+    let lines = headers_of(&limiter, &limiter.check(&[charge_for_rule(0)], NOW));
     let named: Vec<_> = lines
         .iter()
         .filter(|line| line.starts_with("x-ratelimit-limit"))
@@ -393,7 +442,7 @@ proptest! {
     fn due_without_division_is_the_documented_threshold(
         unsent in 0u64..1 << 41, remaining in 0u64..1 << 41, replicas in 0u32.., alpha in 1u32..1000,
     ) {
-        let significance = SendThresholds { alpha_permille: alpha, epsilon_permille: 0 };
+        let significance = GossipSendThresholds { alpha_permille: alpha, epsilon_permille: 0 };
         let threshold = u128::from(remaining) * u128::from(alpha) / (1000 * u128::from(replicas.max(1)));
         for unsent in [unsent, u64::try_from(threshold).unwrap(), threshold.saturating_sub(1) as u64] {
             let documented = u128::from(unsent) >= threshold.max(1);
@@ -410,8 +459,8 @@ proptest! {
         let periods = ["second", "minute", "10s", "day"];
         let texts: Vec<String> = limits.iter().zip(periods).map(|(limit, period)| format!("{limit}/{period}")).collect();
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        let rule = rule("a", &texts);
-        let limiter = limiter(vec![rule.clone()], SyncMode::Gossip);
+        let rule = parse_rule("a", &texts);
+        let limiter = build_limiter(vec![rule.clone()], SyncMode::Gossip);
         let mut counted = std::collections::HashMap::new();
         let mut now = NOW;
         for (who, hits, passed) in requests {
@@ -434,9 +483,9 @@ proptest! {
             let decision = limiter.check(&[charge], now);
             prop_assert_eq!(look.outcome, decision.outcome);
             let unused: Vec<u64> = expected.iter().map(|left| left + if fits { hits } else { 0 }).collect();
-            prop_assert_eq!(remaining(&look), unused);
+            prop_assert_eq!(remaining_per_window(&look), unused);
             prop_assert_eq!(is_admitted(&decision), fits);
-            prop_assert_eq!(remaining(&decision), expected);
+            prop_assert_eq!(remaining_per_window(&decision), expected);
         }
     }
 }
@@ -445,7 +494,7 @@ proptest! {
 fn a_bucket_that_the_full_pool_table_refills_early_is_counted() {
     // It refills too quickly for its level to be saved in a register.
     let rule = Rule::new("r", ["1/second burst 1".parse().unwrap()]);
-    let limiter = Limiter::new(vec![rule], SyncMode::Local, SendThresholds::default(), 64);
+    let limiter = Limiter::new(vec![rule], SyncMode::Local, GossipSendThresholds::default(), 64);
     let admits = |key: u128| {
         let charge = Charge {
             rule: 0,

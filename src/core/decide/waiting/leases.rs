@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use super::{QueuesRef, WaitHandle, WaitKind, WaitQueues, Waiter, waiters};
 use crate::table::RowRef;
-use crate::table::tokens::Shortfall;
+use crate::table::tokens::TokenShortfall;
 
 /// The most requests at the front of a queue that can be deciding at once: one per worker thread.
 const DECIDING_WAITERS_MAX: usize = 64;
@@ -21,15 +21,15 @@ pub(crate) struct LeaseDemand {
     /// The hits of the requests that do not fit the current lease.
     pub(crate) uncovered_hits: u64,
     /// The cost of the first request that does not fit.
-    pub(crate) next_cost: u64,
+    pub(crate) first_uncovered_cost: u64,
     /// Whether the requests that do not fit have different costs.
     pub(crate) has_mixed_costs: bool,
     /// Whether any request also waits for other rows, and spends nothing if one of those denies it.
-    pub(crate) needs_other_rows: bool,
+    pub(crate) has_multi_row_waiters: bool,
 }
 
 /// Deducts the cost of `waiter` from the `unused` hits of a lease, and returns whether it fits.
-fn try_deduct(unused: &mut u64, waiter: &Waiter) -> bool {
+fn try_deduct_waiter_cost(unused: &mut u64, waiter: &Waiter) -> bool {
     let rest = unused.checked_sub(waiter.hits);
     rest.map(|rest| *unused = rest).is_some()
 }
@@ -40,20 +40,24 @@ impl WaitQueues {
     pub fn is_spoken_for(&self, row: RowRef, left: u64) -> bool {
         self.shard(row).get(&row).is_some_and(|queue| {
             let front = queue.waiters.iter().take(DECIDING_WAITERS_MAX);
-            let deciding = front.filter(|waiter| waiter.is_deciding());
-            queue.single_row_hits >= left
-                && queue.single_row_hits - deciding.map(Waiter::single_row_hits).sum::<u64>() >= left
+            let deciding = front.filter(|waiter| waiter.is_being_decided());
+            queue.single_row_waiter_hits >= left
+                && queue.single_row_waiter_hits - deciding.map(Waiter::hits_if_single_row).sum::<u64>()
+                    >= left
         })
     }
 
     /// Queues a request that needs leases, and may still be denied by another limit.
-    pub(crate) fn enter_tentative(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
+    pub(crate) fn enqueue_tentative(
+        self: &Arc<Self>,
+        shortfall: &[TokenShortfall],
+    ) -> Option<WaitHandle<'static>> {
         let queues = QueuesRef::Shared(Arc::clone(self));
         self.enqueue(shortfall, queues, WaitKind::TentativeLease)
     }
 
     /// Denies the requests that wait for `row`, except for the first and those that fit within `hits` together with it.
-    pub(crate) fn deny_all_but_first(&self, row: RowRef, hits: u64) {
+    pub(crate) fn deny_waiters_beyond_hits(&self, row: RowRef, hits: u64) {
         let mut ahead = 0;
         self.deny_unless(row, |waiter| {
             let fits = ahead == 0 || ahead + waiter.hits <= hits;
@@ -66,7 +70,7 @@ impl WaitQueues {
     pub fn remain(&self, row: RowRef, mut left: u64) {
         self.deny_unless(row, |waiter| {
             let fits = waiter.hits <= left;
-            left -= if fits { waiter.single_row_hits() } else { 0 };
+            left -= if fits { waiter.hits_if_single_row() } else { 0 };
             fits
         });
     }
@@ -79,13 +83,13 @@ impl WaitQueues {
         };
         let mut denied = Vec::new();
         queue.waiters.retain(|waiter| {
-            let stays = waiter.is_deciding() || fits(waiter);
+            let stays = waiter.is_being_decided() || fits(waiter);
             if !stays {
                 denied.push(waiter.clone());
             }
             stays
         });
-        queue.single_row_hits -= denied.iter().map(Waiter::single_row_hits).sum::<u64>();
+        queue.single_row_waiter_hits -= denied.iter().map(Waiter::hits_if_single_row).sum::<u64>();
         drop(shard);
         denied.iter().for_each(|waiter| waiter.deny(Some(row)));
     }
@@ -93,15 +97,15 @@ impl WaitQueues {
     /// Returns the demand for `row`, whose lease has `unused` hits.
     pub(crate) fn demand(&self, row: RowRef, mut unused: u64) -> LeaseDemand {
         let mut demand = LeaseDemand::default();
-        for waiter in waiters(&self.shard(row), row).filter(|waiter| !waiter.is_deciding()) {
-            demand.needs_other_rows |= !waiter.is_single_row;
-            if try_deduct(&mut unused, waiter) {
+        for waiter in waiters(&self.shard(row), row).filter(|waiter| !waiter.is_being_decided()) {
+            demand.has_multi_row_waiters |= !waiter.awaits_single_row;
+            if try_deduct_waiter_cost(&mut unused, waiter) {
                 demand.covered_hits += waiter.hits;
             } else {
                 if demand.uncovered_hits == 0 {
-                    demand.next_cost = waiter.hits;
+                    demand.first_uncovered_cost = waiter.hits;
                 }
-                demand.has_mixed_costs |= waiter.hits != demand.next_cost;
+                demand.has_mixed_costs |= waiter.hits != demand.first_uncovered_cost;
                 demand.uncovered_hits += waiter.hits;
             }
         }
@@ -109,14 +113,14 @@ impl WaitQueues {
     }
 
     pub(crate) fn has_demand_changes(&self) -> bool {
-        !self.changed_rows.is_empty()
+        !self.rows_with_changed_demand.is_empty()
     }
 
     /// Returns the next row whose demand has changed.
     pub(crate) fn take_demand_change(&self) -> Option<RowRef> {
-        let row = self.changed_rows.pop()?;
+        let row = self.rows_with_changed_demand.pop()?;
         if let Some(queue) = self.shard(row).get_mut(&row) {
-            queue.is_demand_listed = false;
+            queue.is_demand_change_queued = false;
         }
         Some(row)
     }
@@ -127,16 +131,16 @@ impl WaitHandle<'_> {
     pub(crate) fn announce_demand(&self) {
         for row in &self.rows {
             if let Some(queue) = self.queues.shard(*row).get_mut(row)
-                && !std::mem::replace(&mut queue.is_demand_listed, true)
+                && !std::mem::replace(&mut queue.is_demand_change_queued, true)
             {
-                self.queues.changed_rows.push(*row);
+                self.queues.rows_with_changed_demand.push(*row);
             }
         }
     }
 
     /// Returns whether the `unused` hits of a lease cover this request after those in front of it. This must agree with
     /// [`WaitQueues::demand`], or the arbiter would wait for the request to spend hits that it does not take.
-    pub(crate) fn is_covered(&self, shortfall: &Shortfall, mut unused: u64) -> bool {
+    pub(crate) fn is_covered_by_lease(&self, shortfall: &TokenShortfall, mut unused: u64) -> bool {
         for waiter in waiters(&self.queues.shard(shortfall.row), shortfall.row) {
             if unused < shortfall.hits {
                 break;
@@ -144,14 +148,14 @@ impl WaitHandle<'_> {
             if waiter.sequence == self.sequence {
                 return true;
             }
-            try_deduct(&mut unused, waiter);
+            try_deduct_waiter_cost(&mut unused, waiter);
         }
         false
     }
 
     /// Marks the request as being decided, or as waiting again.
-    pub(crate) fn set_deciding(&self, is_deciding: bool) {
-        self.signal.is_deciding.store(is_deciding, SeqCst);
+    pub(crate) fn set_being_decided(&self, is_deciding: bool) {
+        self.signal.is_being_decided.store(is_deciding, SeqCst);
     }
 
     /// Returns the row for which [`WaitQueues::remain`] denied this request.

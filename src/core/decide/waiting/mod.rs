@@ -21,7 +21,7 @@ use std::task::{Context, Poll, Waker};
 use crossbeam_queue::SegQueue;
 use smallvec::SmallVec;
 
-use crate::table::tokens::Shortfall;
+use crate::table::tokens::TokenShortfall;
 use crate::table::{RowRef, RowWatcher};
 
 pub(crate) use self::leases::LeaseDemand;
@@ -35,7 +35,7 @@ const TOKEN_WAITERS_MAX: usize = 4096;
 /// queue may exceed a limit, so this fits a burst from all connections of a node.
 const LEASE_WAITERS_MAX: usize = 1 << 16;
 /// The number of shards: enough that few threads contend for one, and that each has at most a cache line of rows.
-const SHARDS: usize = 64;
+const SHARD_COUNT: usize = 64;
 
 /// The per-row queues in which requests wait for tokens or leases from peers.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ pub struct WaitQueues {
     next_sequence: AtomicU64,
     rejected_requests: AtomicU64,
     /// The rows whose demand for a lease has changed. A row is listed once until it is taken.
-    changed_rows: SegQueue<RowRef>,
+    rows_with_changed_demand: SegQueue<RowRef>,
 }
 
 /// The resource that a request waits for, which determines the queue limits.
@@ -78,12 +78,12 @@ type Shard = HashMap<RowRef, RowQueue>;
 struct RowQueue {
     /// The requests in order of arrival.
     waiters: VecDeque<Waiter>,
-    /// The total hits of the requests with [`Waiter::is_single_row`] set.
-    single_row_hits: u64,
+    /// The total hits of the requests with [`Waiter::awaits_single_row`] set.
+    single_row_waiter_hits: u64,
     /// The largest cost of any request that has entered this queue.
     largest_cost: u64,
-    /// Whether the row is in [`WaitQueues::changed_rows`].
-    is_demand_listed: bool,
+    /// Whether the row is in [`WaitQueues::rows_with_changed_demand`].
+    is_demand_change_queued: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -91,7 +91,7 @@ struct Waiter {
     sequence: u64,
     hits: u64,
     /// Whether the request waits for no other row, so that it spends its hits as soon as it can.
-    is_single_row: bool,
+    awaits_single_row: bool,
     signal: Arc<WakeSignal>,
 }
 
@@ -100,7 +100,7 @@ struct Waiter {
 struct WakeSignal {
     state: Mutex<SignalState>,
     /// Whether the request is being decided, so that its hits may already be in the count.
-    is_deciding: AtomicBool,
+    is_being_decided: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -167,12 +167,12 @@ impl Deref for QueuesRef<'_> {
 impl Default for WaitQueues {
     fn default() -> Self {
         Self {
-            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
+            shards: (0..SHARD_COUNT).map(|_| Mutex::default()).collect(),
             waiter_count: AtomicUsize::new(0),
             lease_waiter_count: AtomicUsize::new(0),
             next_sequence: AtomicU64::new(0),
             rejected_requests: AtomicU64::new(0),
-            changed_rows: SegQueue::new(),
+            rows_with_changed_demand: SegQueue::new(),
         }
     }
 }
@@ -192,28 +192,31 @@ impl RowWatcher for WaitQueues {
 impl WaitQueues {
     /// Queues a request that lacks tokens in these rows. It is woken only by tokens that arrive from now on, so it must decide
     /// once more before it waits. Returns `None` if too many requests wait.
-    pub fn enter(&self, shortfall: &[Shortfall]) -> Option<WaitHandle<'_>> {
+    pub fn enter(&self, shortfall: &[TokenShortfall]) -> Option<WaitHandle<'_>> {
         self.enqueue(shortfall, QueuesRef::Borrowed(self), WaitKind::Tokens)
     }
 
     /// Queues a request that lacks only leases. The queue limits are higher for these.
-    pub fn enter_briefly(&self, shortfall: &[Shortfall]) -> Option<WaitHandle<'_>> {
+    pub fn enter_briefly(&self, shortfall: &[TokenShortfall]) -> Option<WaitHandle<'_>> {
         self.enqueue(shortfall, QueuesRef::Borrowed(self), WaitKind::Lease)
     }
 
     /// Like [`WaitQueues::enter`], but returns a handle that does not borrow the queues.
-    pub fn enter_shared(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
+    pub fn enter_shared(self: &Arc<Self>, shortfall: &[TokenShortfall]) -> Option<WaitHandle<'static>> {
         self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::Tokens)
     }
 
     /// Like [`WaitQueues::enter_briefly`], but returns a handle that does not borrow the queues.
-    pub fn enter_shared_briefly(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
+    pub fn enter_shared_briefly(
+        self: &Arc<Self>,
+        shortfall: &[TokenShortfall],
+    ) -> Option<WaitHandle<'static>> {
         self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::Lease)
     }
 
     fn enqueue<'r>(
         &self,
-        shortfall: &[Shortfall],
+        shortfall: &[TokenShortfall],
         queues: QueuesRef<'r>,
         kind: WaitKind,
     ) -> Option<WaitHandle<'r>> {
@@ -294,7 +297,7 @@ impl WaitQueues {
     }
 
     fn shard(&self, row: RowRef) -> MutexGuard<'_, Shard> {
-        let shard = &self.shards[row.slot as usize % SHARDS];
+        let shard = &self.shards[row.slot as usize % SHARD_COUNT];
         // Nothing in here panics while a shard is half changed.
         shard.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -325,12 +328,12 @@ fn waiters(shard: &Shard, row: RowRef) -> impl Iterator<Item = &Waiter> {
 }
 
 impl Waiter {
-    fn single_row_hits(&self) -> u64 {
-        if self.is_single_row { self.hits } else { 0 }
+    fn hits_if_single_row(&self) -> u64 {
+        if self.awaits_single_row { self.hits } else { 0 }
     }
 
-    fn is_deciding(&self) -> bool {
-        self.signal.is_deciding.load(SeqCst)
+    fn is_being_decided(&self) -> bool {
+        self.signal.is_being_decided.load(SeqCst)
     }
 
     /// Wakes the request with a denial.
@@ -364,7 +367,7 @@ impl WakeSignal {
 impl WaitHandle<'_> {
     /// Returns whether the request waits for exactly these rows.
     #[must_use]
-    pub fn is_for(&self, shortfall: &[Shortfall]) -> bool {
+    pub fn is_for(&self, shortfall: &[TokenShortfall]) -> bool {
         let rows = shortfall.iter().map(|shortfall| &shortfall.row);
         self.rows.iter().eq(rows)
     }
@@ -383,7 +386,7 @@ impl WaitHandle<'_> {
 
     /// Moves the request to the queues of other rows, after a new decision found those short. It succeeds however full the
     /// queues are. As after [`WaitQueues::enter`], the request must decide once more before it waits.
-    pub fn turn_to(&mut self, shortfall: &[Shortfall]) {
+    pub fn turn_to(&mut self, shortfall: &[TokenShortfall]) {
         self.leave_rows();
         self.sequence = self.queues.next_sequence.fetch_add(1, Relaxed);
         self.hits = 0;
@@ -397,17 +400,17 @@ impl WaitHandle<'_> {
 
     /// Appends the request to the queue of one row, unless `max` requests wait there. `is_alone` means that it waits for no
     /// other row.
-    fn push_to_row(&mut self, shortfall: Shortfall, is_alone: bool, max: usize) -> bool {
+    fn push_to_row(&mut self, shortfall: TokenShortfall, is_alone: bool, max: usize) -> bool {
         let mut shard = self.queues.shard(shortfall.row);
         let queue = shard.entry(shortfall.row).or_default();
         let has_room = queue.waiters.len() < max;
         if has_room {
-            queue.single_row_hits += if is_alone { shortfall.hits } else { 0 };
+            queue.single_row_waiter_hits += if is_alone { shortfall.hits } else { 0 };
             queue.largest_cost = queue.largest_cost.max(shortfall.hits);
             queue.waiters.push_back(Waiter {
                 sequence: self.sequence,
                 hits: shortfall.hits,
-                is_single_row: is_alone,
+                awaits_single_row: is_alone,
                 signal: Arc::clone(&self.signal),
             });
             drop(shard);
@@ -427,7 +430,7 @@ impl WaitHandle<'_> {
                 if let Some(at) = waiters.position(|waiter| waiter.sequence == self.sequence)
                     && let Some(left) = queue.waiters.remove(at)
                 {
-                    queue.single_row_hits -= left.single_row_hits();
+                    queue.single_row_waiter_hits -= left.hits_if_single_row();
                 }
                 if queue.waiters.is_empty() {
                     shard.remove(row);

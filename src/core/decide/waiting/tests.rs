@@ -8,12 +8,15 @@ use std::time::Duration;
 
 use super::*;
 
-const fn row(n: u32) -> RowRef {
+const fn row_ref(n: u32) -> RowRef {
     RowRef { slot: n, epoch: 1 }
 }
 
-const fn shortfall(n: u32, hits: u64) -> Shortfall {
-    Shortfall { row: row(n), hits }
+const fn shortfall(n: u32, hits: u64) -> TokenShortfall {
+    TokenShortfall {
+        row: row_ref(n),
+        hits,
+    }
 }
 
 #[derive(Default)]
@@ -26,7 +29,7 @@ impl Wake for WakeFlag {
 }
 
 /// Polls `waiting`. Also returns a flag that is set when it is woken.
-fn poll(waiting: &mut WaitHandle<'_>) -> (Poll<WakeReason>, Arc<WakeFlag>) {
+fn poll_with_wake_flag(waiting: &mut WaitHandle<'_>) -> (Poll<WakeReason>, Arc<WakeFlag>) {
     let flag = Arc::new(WakeFlag::default());
     let waker = Waker::from(Arc::clone(&flag));
     let polled = Pin::new(waiting).poll(&mut Context::from_waker(&waker));
@@ -38,10 +41,10 @@ fn were_woken(flags: &[Arc<WakeFlag>]) -> Vec<bool> {
 }
 
 /// Queues one pending request for row 1 for each cost in `hits`.
-fn queue<'r>(queues: &'r WaitQueues, hits: &[u64]) -> (Vec<WaitHandle<'r>>, Vec<Arc<WakeFlag>>) {
+fn enqueue_waiters<'r>(queues: &'r WaitQueues, hits: &[u64]) -> (Vec<WaitHandle<'r>>, Vec<Arc<WakeFlag>>) {
     let enter = |hits: &u64| {
         let mut waiting = queues.enter(&[shortfall(1, *hits)]).unwrap();
-        let (polled, flag) = poll(&mut waiting);
+        let (polled, flag) = poll_with_wake_flag(&mut waiting);
         assert_eq!(polled, Poll::Pending);
         (waiting, flag)
     };
@@ -51,66 +54,78 @@ fn queue<'r>(queues: &'r WaitQueues, hits: &[u64]) -> (Vec<WaitHandle<'r>>, Vec<
 #[test]
 fn a_gain_wakes_the_requests_it_can_serve_in_order() {
     let queues = WaitQueues::default();
-    let (_waiting, flags) = queue(&queues, &[3, 2, 1, 1]);
-    assert_eq!((queues.largest(row(1)), queues.largest(row(2))), (3, 0));
-    queues.rights_came(row(2), 9);
+    let (_waiting, flags) = enqueue_waiters(&queues, &[3, 2, 1, 1]);
+    assert_eq!((queues.largest(row_ref(1)), queues.largest(row_ref(2))), (3, 0));
+    queues.rights_came(row_ref(2), 9);
     assert_eq!(were_woken(&flags), [false; 4]);
-    queues.rights_came(row(1), 4);
+    queues.rights_came(row_ref(1), 4);
     assert_eq!(were_woken(&flags), [true, true, false, false]);
     // Those who were told already are not told twice.
-    queues.rights_came(row(1), 0);
+    queues.rights_came(row_ref(1), 0);
     assert_eq!(were_woken(&flags), [true, true, true, false]);
 }
 
 #[test]
 fn a_request_is_denied_if_earlier_ones_take_all_hits() {
     let queues = WaitQueues::default();
-    let (mut waiting, flags) = queue(&queues, &[1, 3, 1, 1, 1]);
-    assert!(queues.is_spoken_for(row(1), 7) && !queues.is_spoken_for(row(1), 8));
-    queues.remain(row(1), 7);
+    let (mut waiting, flags) = enqueue_waiters(&queues, &[1, 3, 1, 1, 1]);
+    assert!(queues.is_spoken_for(row_ref(1), 7) && !queues.is_spoken_for(row_ref(1), 8));
+    queues.remain(row_ref(1), 7);
     assert_eq!(were_woken(&flags), [false; 5]);
     // Cheaper requests get the hits that an expensive one cannot use.
-    queues.remain(row(1), 3);
+    queues.remain(row_ref(1), 3);
     assert_eq!(were_woken(&flags), [false, true, false, false, true]);
-    assert_eq!(poll(&mut waiting[4]).0, Poll::Ready(WakeReason::Exhausted));
-    assert!(queues.is_spoken_for(row(1), 3) && !queues.is_spoken_for(row(1), 4));
+    assert_eq!(
+        poll_with_wake_flag(&mut waiting[4]).0,
+        Poll::Ready(WakeReason::Exhausted)
+    );
+    assert!(queues.is_spoken_for(row_ref(1), 3) && !queues.is_spoken_for(row_ref(1), 4));
     // The hits of a request that is being decided may be in the count already.
-    waiting[0].set_deciding(true);
-    assert!(!queues.is_spoken_for(row(1), 3));
-    let demand = queues.demand(row(1), 1);
+    waiting[0].set_being_decided(true);
+    assert!(!queues.is_spoken_for(row_ref(1), 3));
+    let demand = queues.demand(row_ref(1), 1);
     assert_eq!((demand.covered_hits, demand.uncovered_hits), (1, 1));
-    queues.remain(row(1), 2);
+    queues.remain(row_ref(1), 2);
     assert_eq!(were_woken(&flags)[..4], [false, true, false, false]);
     drop(waiting);
-    assert!(!queues.is_spoken_for(row(1), 1));
+    assert!(!queues.is_spoken_for(row_ref(1), 1));
     // What else a request lacks may stop it: then what it leaves is for the next.
     let _of_two = queues.enter(&[shortfall(1, 1), shortfall(2, 1)]).unwrap();
-    assert!(!queues.is_spoken_for(row(1), 1));
+    assert!(!queues.is_spoken_for(row_ref(1), 1));
 }
 
 #[test]
 fn rights_that_come_before_the_wait_begins_are_not_lost() {
     let queues = WaitQueues::default();
     let mut waiting = queues.enter(&[shortfall(1, 1)]).unwrap();
-    queues.rights_came(row(1), 1);
-    assert_eq!(poll(&mut waiting).0, Poll::Ready(WakeReason::Retry));
+    queues.rights_came(row_ref(1), 1);
+    assert_eq!(
+        poll_with_wake_flag(&mut waiting).0,
+        Poll::Ready(WakeReason::Retry)
+    );
     // Too late: it waits on in its place.
-    assert_eq!(poll(&mut waiting).0, Poll::Pending);
+    assert_eq!(poll_with_wake_flag(&mut waiting).0, Poll::Pending);
 }
 
 #[test]
 fn a_woken_request_that_leaves_wakes_the_next() {
     let queues = WaitQueues::default();
-    let (mut waiting, flags) = queue(&queues, &[2, 2, 2, 2]);
-    queues.rights_came(row(1), 2);
+    let (mut waiting, flags) = enqueue_waiters(&queues, &[2, 2, 2, 2]);
+    queues.rights_came(row_ref(1), 2);
     // Its client is gone.
     drop(waiting.remove(0));
     assert_eq!(were_woken(&flags), [true, true, false, false]);
     // The next hears of it and leaves at its deadline, and the one after takes it.
-    assert_eq!(poll(&mut waiting[0]).0, Poll::Ready(WakeReason::Retry));
+    assert_eq!(
+        poll_with_wake_flag(&mut waiting[0]).0,
+        Poll::Ready(WakeReason::Retry)
+    );
     drop(waiting.remove(0));
     assert_eq!(were_woken(&flags), [true, true, true, false]);
-    assert_eq!(poll(&mut waiting[0]).0, Poll::Ready(WakeReason::Retry));
+    assert_eq!(
+        poll_with_wake_flag(&mut waiting[0]).0,
+        Poll::Ready(WakeReason::Retry)
+    );
     drop(waiting.remove(0));
     // Perhaps it did not need all.
     assert_eq!(were_woken(&flags), [true; 4]);
@@ -120,13 +135,19 @@ fn a_woken_request_that_leaves_wakes_the_next() {
 #[test]
 fn a_woken_request_is_not_overtaken() {
     let queues = WaitQueues::default();
-    let (mut waiting, flags) = queue(&queues, &[1, 1, 1]);
-    queues.rights_came(row(1), 2);
-    assert_eq!(poll(&mut waiting[0]).0, Poll::Ready(WakeReason::Retry));
+    let (mut waiting, flags) = enqueue_waiters(&queues, &[1, 1, 1]);
+    queues.rights_came(row_ref(1), 2);
+    assert_eq!(
+        poll_with_wake_flag(&mut waiting[0]).0,
+        Poll::Ready(WakeReason::Retry)
+    );
     drop(waiting.remove(0));
     assert_eq!(were_woken(&flags), [true, true, false]);
     // It hears of it once it has had its turn.
-    assert_eq!(poll(&mut waiting[0]).0, Poll::Ready(WakeReason::Retry));
+    assert_eq!(
+        poll_with_wake_flag(&mut waiting[0]).0,
+        Poll::Ready(WakeReason::Retry)
+    );
     drop(waiting.remove(0));
     assert_eq!(were_woken(&flags), [true; 3]);
 }
@@ -134,41 +155,44 @@ fn a_woken_request_is_not_overtaken() {
 #[test]
 fn insufficient_tokens_are_offered_to_later_requests() {
     let queues = WaitQueues::default();
-    let (mut waiting, flags) = queue(&queues, &[5, 5, 2]);
-    queues.rights_came(row(1), 2);
-    assert_eq!(poll(&mut waiting[0]).0, Poll::Ready(WakeReason::Retry));
-    assert_eq!(poll(&mut waiting[0]).0, Poll::Pending);
+    let (mut waiting, flags) = enqueue_waiters(&queues, &[5, 5, 2]);
+    queues.rights_came(row_ref(1), 2);
+    assert_eq!(
+        poll_with_wake_flag(&mut waiting[0]).0,
+        Poll::Ready(WakeReason::Retry)
+    );
+    assert_eq!(poll_with_wake_flag(&mut waiting[0]).0, Poll::Pending);
     assert_eq!(were_woken(&flags), [true, false, true]);
 
     let queues = WaitQueues::default();
     let mut both = queues.enter(&[shortfall(1, 1), shortfall(2, 1)]).unwrap();
-    let (_waiting, flags) = queue(&queues, &[1]);
-    queues.rights_came(row(1), 1);
-    assert_eq!(poll(&mut both).0, Poll::Ready(WakeReason::Retry));
+    let (_waiting, flags) = enqueue_waiters(&queues, &[1]);
+    queues.rights_came(row_ref(1), 1);
+    assert_eq!(poll_with_wake_flag(&mut both).0, Poll::Ready(WakeReason::Retry));
     assert_eq!(were_woken(&flags), [false]);
-    assert_eq!(poll(&mut both).0, Poll::Pending);
+    assert_eq!(poll_with_wake_flag(&mut both).0, Poll::Pending);
     assert_eq!(were_woken(&flags), [true]);
 }
 
 #[test]
 fn exhaustion_denies_all_requests_for_the_row() {
     let queues = WaitQueues::default();
-    let (mut waiting, flags) = queue(&queues, &[1, 9]);
+    let (mut waiting, flags) = enqueue_waiters(&queues, &[1, 9]);
     let mut both = queues.enter(&[shortfall(1, 1), shortfall(2, 4)]).unwrap();
     let mut other = queues.enter(&[shortfall(2, 1)]).unwrap();
     assert!(both.is_for(&[shortfall(1, 1), shortfall(2, 4)]) && !both.is_for(&[shortfall(2, 4)]));
-    queues.rights_came(row(1), 1);
-    queues.exhausted(row(1));
+    queues.rights_came(row_ref(1), 1);
+    queues.exhausted(row_ref(1));
     assert_eq!(were_woken(&flags), [true, true]);
     for waiting in waiting.iter_mut().chain([&mut both]) {
         for _ in 0..2 {
-            assert_eq!(poll(waiting).0, Poll::Ready(WakeReason::Exhausted));
+            assert_eq!(poll_with_wake_flag(waiting).0, Poll::Ready(WakeReason::Exhausted));
         }
     }
-    assert_eq!(poll(&mut other).0, Poll::Pending);
-    assert_eq!((queues.largest(row(1)), queues.largest(row(2))), (0, 4));
+    assert_eq!(poll_with_wake_flag(&mut other).0, Poll::Pending);
+    assert_eq!((queues.largest(row_ref(1)), queues.largest(row_ref(2))), (0, 4));
     drop((waiting, both, other));
-    assert_eq!((queues.largest(row(2)), queues.stats().waiting), (0, 0));
+    assert_eq!((queues.largest(row_ref(2)), queues.stats().waiting), (0, 0));
 }
 
 #[test]
@@ -178,7 +202,12 @@ fn the_room_is_bounded_for_each_row_and_in_all() {
     for n in 0..20 {
         inside.extend(std::iter::from_fn(|| queues.enter(&[shortfall(n, 1)])));
     }
-    let of_row = |n| inside.iter().filter(|waiting| waiting.rows[0] == row(n)).count();
+    let of_row = |n| {
+        inside
+            .iter()
+            .filter(|waiting| waiting.rows[0] == row_ref(n))
+            .count()
+    };
     assert_eq!(
         (of_row(0), of_row(15), of_row(16)),
         (ROW_WAITERS_MAX, ROW_WAITERS_MAX, 0)
@@ -192,7 +221,7 @@ fn the_room_is_bounded_for_each_row_and_in_all() {
     inside.pop();
     assert!(queues.enter(&[shortfall(30, 7), shortfall(0, 1)]).is_none());
     assert_eq!(
-        (queues.largest(row(30)), queues.stats().waiting),
+        (queues.largest(row_ref(30)), queues.stats().waiting),
         (0, TOKEN_WAITERS_MAX - 1)
     );
     assert!(queues.enter(&[shortfall(30, 1)]).is_some());
@@ -203,21 +232,21 @@ fn the_room_is_bounded_for_each_row_and_in_all() {
 #[test]
 fn a_request_that_changes_rows_goes_last_even_in_full_queues() {
     let queues = WaitQueues::default();
-    let (mut waiting, flags) = queue(&queues, &[2, 1]);
+    let (mut waiting, flags) = enqueue_waiters(&queues, &[2, 1]);
     let _others: Vec<_> = (2..).map_while(|n| queues.enter(&[shortfall(n, 1)])).collect();
-    queues.rights_came(row(1), 1);
+    queues.rights_came(row_ref(1), 1);
     assert_eq!(were_woken(&flags), [true, false]);
     let mut turned = waiting.remove(0);
     turned.turn_to(&[shortfall(2, 5)]);
     // What it was woken for is for the next.
     assert_eq!(were_woken(&flags), [true, true]);
-    assert_eq!((queues.largest(row(1)), queues.largest(row(2))), (1, 5));
+    assert_eq!((queues.largest(row_ref(1)), queues.largest(row_ref(2))), (1, 5));
     assert_eq!(queues.stats().waiting, TOKEN_WAITERS_MAX);
-    let (polled, flag) = poll(&mut turned);
+    let (polled, flag) = poll_with_wake_flag(&mut turned);
     assert_eq!(polled, Poll::Pending);
-    queues.rights_came(row(2), 1);
+    queues.rights_came(row_ref(2), 1);
     assert_eq!(were_woken(&[Arc::clone(&flag)]), [false], "another was first");
-    queues.rights_came(row(2), 1);
+    queues.rights_came(row_ref(2), 1);
     assert_eq!(were_woken(&[flag]), [true]);
 }
 
@@ -230,7 +259,7 @@ impl Wake for ThreadWaker {
 }
 
 /// Takes `hits` from `pool`, waiting for them in `queues`.
-fn take(queues: &WaitQueues, pool: &AtomicU64, hits: u64) {
+fn take_hits_blocking(queues: &WaitQueues, pool: &AtomicU64, hits: u64) {
     let waker = Waker::from(Arc::new(ThreadWaker(thread::current())));
     let mut context = Context::from_waker(&waker);
     let mut waiting = queues.enter(&[shortfall(1, hits)]).unwrap();
@@ -257,7 +286,7 @@ fn no_token_stays_unused_while_a_thread_waits_for_it() {
         let takers: Vec<_> = (0..TAKERS)
             .map(|n| {
                 let (queues, pool) = (&queues, &pool);
-                scope.spawn(move || (0..ROUNDS).for_each(|_| take(queues, pool, 1 + n % 3)))
+                scope.spawn(move || (0..ROUNDS).for_each(|_| take_hits_blocking(queues, pool, 1 + n % 3)))
             })
             .collect();
         // Exactly what all of them want, in small pieces: whoever is forgotten waits for ever.
@@ -265,7 +294,7 @@ fn no_token_stays_unused_while_a_thread_waits_for_it() {
         while rest > 0 {
             let piece = rest.min(1 + rest % 4);
             pool.fetch_add(piece, SeqCst);
-            queues.rights_came(row(1), piece);
+            queues.rights_came(row_ref(1), piece);
             rest -= piece;
         }
         takers.into_iter().for_each(|taker| taker.join().unwrap());

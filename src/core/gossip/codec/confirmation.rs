@@ -48,13 +48,13 @@ struct WireConfirmation {
     window_start: u64,
     window_millis: u64,
     key: [u8; 16],
-    count: u64,
-    acknowledged: Option<u64>,
+    sender_hits: u64,
+    acknowledged_hits: Option<u64>,
 }
 
 /// Returns whether `bytes` are a frame of version 4.
 #[must_use]
-pub fn has_confirmations(bytes: &[u8]) -> bool {
+pub fn is_confirmation_frame(bytes: &[u8]) -> bool {
     bytes.first() == Some(&FRAME_VERSION_CONFIRMATIONS)
 }
 
@@ -68,8 +68,8 @@ pub fn encode_confirmations(frame: &ConfirmationFrame) -> Vec<u8> {
             window_start: window.start.0,
             window_millis: window.end.0.saturating_sub(window.start.0),
             key: key.0.to_le_bytes(),
-            count: confirmation.count,
-            acknowledged: confirmation.heard,
+            sender_hits: confirmation.count,
+            acknowledged_hits: confirmation.heard,
         }
     };
     let frame = WireConfirmations {
@@ -78,7 +78,7 @@ pub fn encode_confirmations(frame: &ConfirmationFrame) -> Vec<u8> {
         confirmations: frame.confirmations.iter().map(to_wire).collect(),
     };
     let mut bytes = vec![FRAME_VERSION_CONFIRMATIONS];
-    wire::write(&frame, &mut bytes);
+    wire::encode_into(&frame, &mut bytes);
     bytes
 }
 
@@ -91,12 +91,12 @@ pub fn decode_confirmations(bytes: &[u8]) -> Result<ConfirmationFrame, FrameErro
     if version != FRAME_VERSION_CONFIRMATIONS {
         return Err(FrameError::Version(version));
     }
-    let frame: WireConfirmations = wire::read(rest)?;
+    let frame: WireConfirmations = wire::decode_exact(rest)?;
     if frame.confirmations.is_empty() {
         return Err(FrameError::Bounds("no confirmation"));
     }
     let from_wire = |wire: &WireConfirmation| {
-        if wire.count.max(wire.acknowledged.unwrap_or(0)) > COUNT_MAX {
+        if wire.sender_hits.max(wire.acknowledged_hits.unwrap_or(0)) > COUNT_MAX {
             return Err(FrameError::Bounds("count"));
         }
         Ok(Confirmation {
@@ -105,8 +105,8 @@ pub fn decode_confirmations(bytes: &[u8]) -> Result<ConfirmationFrame, FrameErro
                 window: wire::check_window(wire.window_start, wire.window_millis)?,
                 key: KeyHash(u128::from_le_bytes(wire.key)),
             },
-            count: wire.count,
-            heard: wire.acknowledged,
+            count: wire.sender_hits,
+            heard: wire.acknowledged_hits,
         })
     };
     let confirmations = frame.confirmations.iter().map(from_wire);

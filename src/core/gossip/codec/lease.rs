@@ -6,7 +6,7 @@ use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis};
 use super::wire::{self, WireReplica};
 use super::{COUNT_MAX, FRAME_VERSION_LEASES, FrameError, WINDOW_MILLIS_MAX};
 use crate::lease::bucket::balance::PoolShape;
-use crate::lease::pool::{PoolGrant, PoolRecall, PoolReport, Refunds};
+use crate::lease::pool::{PoolGrant, PoolRecall, PoolReport, TokenHolds};
 use crate::replica::ReplicaId;
 
 /// The most bytes that a frame needs besides its messages and [`super::frame_bytes`]: two timestamps, and the padding's
@@ -17,25 +17,25 @@ pub(crate) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct LeaseReport {
     /// Increases with every report of the node. The newest report wins.
-    pub(crate) serial: u64,
+    pub(crate) report_serial: u64,
     /// Increases whenever the node lowers its lease. The node ignores grants for an earlier term.
     pub(crate) term: u64,
     /// The limit, less the weight of the previous window.
-    pub(crate) room: u64,
+    pub(crate) effective_limit: u64,
     /// The hits that the node has admitted.
-    pub(crate) count: u64,
+    pub(crate) admitted_hits: u64,
     /// The node's current lease.
-    pub(crate) lease: u64,
+    pub(crate) lease_ceiling: u64,
     /// `count` plus the waiting requests that fit the lease.
     pub(crate) covered: u64,
     /// `count` plus all waiting requests.
-    pub(crate) wanted: u64,
+    pub(crate) wanted_ceiling: u64,
     /// The cost of the first request that does not fit.
-    pub(crate) next_cost: u64,
+    pub(crate) first_uncovered_cost: u64,
     /// Whether the requests that do not fit have different costs.
     pub(crate) has_mixed_costs: bool,
     /// Whether another limit may still deny some of the waiting requests.
-    pub(crate) is_conditional: bool,
+    pub(crate) depends_on_other_limits: bool,
     /// Whether the node wants a reply: for `wanted`, or to renew its lease in advance.
     pub(crate) is_request: bool,
 }
@@ -44,13 +44,13 @@ pub(crate) struct LeaseReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct LeaseGrant {
     /// The serial of the newest report that the arbiter has received; zero if it has none.
-    pub(crate) serial: u64,
+    pub(crate) acknowledged_report_serial: u64,
     /// The term of the newest report that the arbiter has received.
     pub(crate) term: u64,
     /// The node's lease in `term`.
-    pub(crate) lease: u64,
+    pub(crate) lease_ceiling: u64,
     /// The hits that other nodes have admitted or are certain to admit.
-    pub(crate) others: u64,
+    pub(crate) other_nodes_hits: u64,
     pub(crate) status: GrantStatus,
 }
 
@@ -62,7 +62,7 @@ pub(crate) enum GrantStatus {
     /// The request is fully served.
     Complete,
     /// The limit is reached: the node's count cannot exceed `most`.
-    Exhausted { most: u64 },
+    Exhausted { count_max: u64 },
     /// The node must give back all but `keep` unused hits, and report. If `preempts` is set, the hits of waiting requests count
     /// as unused.
     Recall { keep: u64, preempts: bool },
@@ -80,9 +80,11 @@ pub(crate) enum LeaseMessage {
 
 impl LeaseMessage {
     /// Returns the refunds of a report that has any.
-    pub(super) fn refunds(&self) -> Option<Refunds> {
+    pub(super) fn refunds(&self) -> Option<TokenHolds> {
         match self {
-            Self::PoolReport(report) if report.refunds != Refunds::default() => Some(report.refunds),
+            Self::PoolReport(report) if report.token_holds != TokenHolds::default() => {
+                Some(report.token_holds)
+            }
             _ => None,
         }
     }
@@ -104,7 +106,7 @@ impl LeaseMessage {
 
 /// The sender's ability to serve leases, stated in the first byte of the padding. Version 0.3.0 neither sets nor reads it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum NodeCondition {
+pub(crate) enum NodeHealth {
     #[default]
     Ready = 1,
     /// The sender has recently stalled or lagged, so other nodes arbitrate.
@@ -120,22 +122,22 @@ pub(crate) enum NodeCondition {
 pub(crate) struct ArbiterLayout(u8);
 
 impl ArbiterLayout {
-    const LEGACY: u8 = 0x80;
+    const LEGACY_BIT: u8 = 0x80;
 
     /// Creates a layout. The member limit keeps `groups` below 128, the most that can be encoded. A legacy layout compares
     /// greater than all others.
     pub(crate) fn new(groups: usize, is_legacy: bool) -> Self {
         let further = u8::try_from(groups.saturating_sub(1)).unwrap_or(u8::MAX);
-        Self(further.min(!Self::LEGACY) | if is_legacy { Self::LEGACY } else { 0 })
+        Self(further.min(!Self::LEGACY_BIT) | if is_legacy { Self::LEGACY_BIT } else { 0 })
     }
 
-    pub(crate) fn groups(self) -> usize {
-        usize::from(self.0 & !Self::LEGACY) + 1
+    pub(crate) fn group_count(self) -> usize {
+        usize::from(self.0 & !Self::LEGACY_BIT) + 1
     }
 
     /// Returns whether arbiters are chosen as in version 0.3.0.
     pub(crate) fn is_legacy(self) -> bool {
-        self.0 & Self::LEGACY != 0
+        self.0 & Self::LEGACY_BIT != 0
     }
 }
 
@@ -145,23 +147,23 @@ pub(crate) struct LeaseFrame {
     pub(crate) sender: ReplicaId,
     pub(crate) sent_at: UnixMillis,
     /// A timestamp that the receiver must echo at once.
-    pub(crate) probe: Option<u64>,
+    pub(crate) probe_timestamp: Option<u64>,
     /// The echoed timestamp of a probe from the receiver.
-    pub(crate) echo: Option<u64>,
+    pub(crate) echoed_timestamp: Option<u64>,
     pub(crate) messages: Vec<(RowKey, LeaseMessage)>,
-    pub(crate) condition: Option<NodeCondition>,
+    pub(crate) sender_health: Option<NodeHealth>,
     /// The sender's arbiter layout. Sent only together with `condition`.
     pub(crate) layout: ArbiterLayout,
     /// Bytes that test whether the path carries large datagrams.
-    pub(crate) padding: usize,
+    pub(crate) padding_bytes: usize,
 }
 
 #[derive(Encode, Decode)]
 struct WireLeaseFrame {
     sender: WireReplica,
     sent_at: u64,
-    probe: Option<u64>,
-    echo: Option<u64>,
+    probe_timestamp: Option<u64>,
+    echoed_timestamp: Option<u64>,
     messages: Vec<WireMessage>,
     padding: Vec<u8>,
 }
@@ -175,7 +177,7 @@ struct WireMessage {
     message: LeaseMessage,
 }
 
-/// The index of a message, and the fields of its [`Refunds`]. The padding has a list of them after the condition and the layout.
+/// The index of a message, and the fields of its [`TokenHolds`]. The padding has a list of them after the condition and the layout.
 type WireRefunds = (u64, u64, u64);
 
 /// The most bytes that one [`WireRefunds`] adds to a frame, including the growth of the lengths of the list and the padding.
@@ -195,19 +197,23 @@ impl WireMessage {
     fn validate(&self) -> Result<(RowKey, LeaseMessage), FrameError> {
         let is_valid = match self.message {
             LeaseMessage::LeaseReport(report) => {
-                let is_ordered =
-                    report.count <= report.covered && report.covered <= report.lease.min(report.wanted);
-                let amounts = [report.room, report.lease, report.wanted, report.next_cost];
+                let is_ordered = report.admitted_hits <= report.covered
+                    && report.covered <= report.lease_ceiling.min(report.wanted_ceiling);
+                let amounts = [
+                    report.effective_limit,
+                    report.lease_ceiling,
+                    report.wanted_ceiling,
+                    report.first_uncovered_cost,
+                ];
                 is_ordered && amounts.iter().all(|amount| *amount <= COUNT_MAX)
             }
             LeaseMessage::Grant(grant) => {
                 let amount = match grant.status {
                     GrantStatus::Partial | GrantStatus::Complete => 0,
-                    GrantStatus::Exhausted { most: amount } | GrantStatus::Recall { keep: amount, .. } => {
-                        amount
-                    }
+                    GrantStatus::Exhausted { count_max: amount }
+                    | GrantStatus::Recall { keep: amount, .. } => amount,
                 };
-                grant.lease.max(grant.others).max(amount) <= COUNT_MAX
+                grant.lease_ceiling.max(grant.other_nodes_hits).max(amount) <= COUNT_MAX
             }
             LeaseMessage::PoolReport(report) => {
                 let used_max = if report.shape.is_bucket() {
@@ -215,13 +221,17 @@ impl WireMessage {
                 } else {
                     COUNT_MAX
                 };
-                is_valid_shape(report.shape)
-                    && report.granted <= POOL_GRANTED_MAX
-                    && report.used.cast_unsigned() <= used_max
-                    && report.unused.max(report.demand).max(report.next_cost) <= POOL_AMOUNT_MAX
+                is_valid_pool_shape(report.shape)
+                    && report.granted_total <= POOL_GRANTED_TOTAL_MAX
+                    && report.used_capacity.cast_unsigned() <= used_max
+                    && report
+                        .unused_lease
+                        .max(report.demand)
+                        .max(report.next_waiter_cost)
+                        <= POOL_REPORT_AMOUNT_MAX
             }
-            LeaseMessage::PoolGrant(grant) => grant.granted <= POOL_GRANTED_MAX,
-            LeaseMessage::PoolRecall(recall) => is_valid_shape(recall.shape),
+            LeaseMessage::PoolGrant(grant) => grant.granted_total <= POOL_GRANTED_TOTAL_MAX,
+            LeaseMessage::PoolRecall(recall) => is_valid_pool_shape(recall.shape),
         };
         if !is_valid {
             return Err(FrameError::Bounds("lease"));
@@ -236,34 +246,34 @@ impl WireMessage {
 }
 
 /// The largest valid amount in a pool report: the cost of all requests that can wait for one pool.
-const POOL_AMOUNT_MAX: u64 = 1 << 46;
+const POOL_REPORT_AMOUNT_MAX: u64 = 1 << 46;
 /// The largest valid total of grants in one term: billions of requests of the largest cost, and far from overflow.
-const POOL_GRANTED_MAX: u64 = 1 << 62;
+const POOL_GRANTED_TOTAL_MAX: u64 = 1 << 62;
 
-fn is_valid_shape(shape: PoolShape) -> bool {
+fn is_valid_pool_shape(shape: PoolShape) -> bool {
     let periods = if shape.is_bucket() {
         1..=WINDOW_MILLIS_MAX
     } else {
         0..=0
     };
     (1..=COUNT_MAX).contains(&shape.capacity)
-        && shape.rate <= COUNT_MAX
+        && shape.tokens_per_period <= COUNT_MAX
         && periods.contains(&shape.period_millis)
 }
 
 /// Returns whether `bytes` are a frame of version 5.
 #[must_use]
-pub fn has_leases(bytes: &[u8]) -> bool {
+pub fn is_lease_frame(bytes: &[u8]) -> bool {
     bytes.first() == Some(&FRAME_VERSION_LEASES)
 }
 
 /// Returns a frame of version 5 as text for traces: a line for the header, and one for each message.
 #[doc(hidden)]
 #[must_use]
-pub fn describe_leases(bytes: &[u8]) -> String {
+pub fn describe_lease_frame(bytes: &[u8]) -> String {
     match decode_leases(bytes) {
         Ok(frame) => {
-            let header = format!("leases of {}, {:?}", frame.sender.node, frame.condition);
+            let header = format!("leases of {}, {:?}", frame.sender.node, frame.sender_health);
             let messages = frame.messages.iter();
             let messages = messages.map(|(row, message)| format!("\n    {:x?} {message:?}", row.key));
             std::iter::once(header).chain(messages).collect()
@@ -283,9 +293,9 @@ pub(crate) fn lease_message_bytes(row: &RowKey, message: LeaseMessage) -> usize 
 
 fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
     let mut padding = Vec::new();
-    if let Some(condition) = frame.condition {
+    if let Some(condition) = frame.sender_health {
         let refunds = (0..).zip(&frame.messages).filter_map(|(index, (_, message))| {
-            let Refunds { pending, refunded } = message.refunds()?;
+            let TokenHolds { pending, refunded } = message.refunds()?;
             Some((index, pending, refunded))
         });
         let refunds: Vec<WireRefunds> = refunds.collect();
@@ -294,25 +304,25 @@ fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
             padding.push(frame.layout.0);
         }
         if !refunds.is_empty() {
-            wire::write(&refunds, &mut padding);
+            wire::encode_into(&refunds, &mut padding);
         }
     }
-    padding.resize(frame.padding.max(padding.len()), 0);
+    padding.resize(frame.padding_bytes.max(padding.len()), 0);
     padding
 }
 
 /// Adds the refunds in the `padding` of a frame to its reports.
 fn decode_refunds(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameError> {
     let list = padding.get(2..);
-    let Some(list) = list.filter(|list| frame.condition.is_some() && !list.is_empty()) else {
+    let Some(list) = list.filter(|list| frame.sender_health.is_some() && !list.is_empty()) else {
         return Ok(());
     };
-    for (index, pending, refunded) in wire::read_prefix::<Vec<WireRefunds>>(list)? {
+    for (index, pending, refunded) in wire::decode_prefix::<Vec<WireRefunds>>(list)? {
         let at = usize::try_from(index).ok();
         match at.and_then(|at| frame.messages.get_mut(at)) {
             Some((_, LeaseMessage::PoolReport(report))) => {
-                report.refunds = Refunds {
-                    pending: pending.min(POOL_AMOUNT_MAX),
+                report.token_holds = TokenHolds {
+                    pending: pending.min(POOL_REPORT_AMOUNT_MAX),
                     refunded,
                 }
             }
@@ -327,15 +337,15 @@ pub(crate) fn encode_leases(frame: &LeaseFrame) -> Vec<u8> {
     let frame = WireLeaseFrame {
         sender: wire::replica_to_wire(&frame.sender),
         sent_at: frame.sent_at.0,
-        probe: frame.probe,
-        echo: frame.echo,
+        probe_timestamp: frame.probe_timestamp,
+        echoed_timestamp: frame.echoed_timestamp,
         messages: messages
             .map(|(row, message)| WireMessage::new(row, *message))
             .collect(),
         padding,
     };
     let mut bytes = vec![FRAME_VERSION_LEASES];
-    wire::write(&frame, &mut bytes);
+    wire::encode_into(&frame, &mut bytes);
     bytes
 }
 
@@ -344,22 +354,22 @@ pub(crate) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, FrameError> {
     if version != FRAME_VERSION_LEASES {
         return Err(FrameError::Version(version));
     }
-    let frame: WireLeaseFrame = wire::read(rest)?;
+    let frame: WireLeaseFrame = wire::decode_exact(rest)?;
     let messages = frame.messages.iter().map(WireMessage::validate);
     let mut decoded = LeaseFrame {
         sender: wire::replica_from_wire(&frame.sender)?,
         sent_at: UnixMillis(frame.sent_at),
-        probe: frame.probe,
-        echo: frame.echo,
+        probe_timestamp: frame.probe_timestamp,
+        echoed_timestamp: frame.echoed_timestamp,
         messages: messages.collect::<Result<_, _>>()?,
-        condition: match frame.padding.first() {
-            Some(1) => Some(NodeCondition::Ready),
-            Some(2) => Some(NodeCondition::Recovering),
-            Some(3) => Some(NodeCondition::Lagging),
+        sender_health: match frame.padding.first() {
+            Some(1) => Some(NodeHealth::Ready),
+            Some(2) => Some(NodeHealth::Recovering),
+            Some(3) => Some(NodeHealth::Lagging),
             _ => None,
         },
         layout: ArbiterLayout(frame.padding.get(1).copied().unwrap_or(0)),
-        padding: frame.padding.len(),
+        padding_bytes: frame.padding.len(),
     };
     decode_refunds(&frame.padding, &mut decoded)?;
     Ok(decoded)
@@ -383,23 +393,23 @@ mod tests {
         key: KeyHash(9),
     };
 
-    fn frame(messages: Vec<(RowKey, LeaseMessage)>) -> LeaseFrame {
+    fn build_lease_frame(messages: Vec<(RowKey, LeaseMessage)>) -> LeaseFrame {
         LeaseFrame {
             sender: ReplicaId {
                 node: "n1".parse().unwrap(),
                 generation: Generation(7),
             },
             sent_at: UnixMillis(100),
-            probe: Some(11),
-            echo: None,
+            probe_timestamp: Some(11),
+            echoed_timestamp: None,
             messages,
-            condition: None,
+            sender_health: None,
             layout: ArbiterLayout::default(),
-            padding: 0,
+            padding_bytes: 0,
         }
     }
 
-    fn message() -> impl Strategy<Value = LeaseMessage> {
+    fn any_lease_message() -> impl Strategy<Value = LeaseMessage> {
         (
             any::<[u64; 2]>(),
             [0..=COUNT_MAX, 0..=COUNT_MAX, 0..=COUNT_MAX],
@@ -411,32 +421,32 @@ mod tests {
                 let verdict = match kind {
                     0 => GrantStatus::Partial,
                     1 => GrantStatus::Complete,
-                    2 => GrantStatus::Exhausted { most },
+                    2 => GrantStatus::Exhausted { count_max: most },
                     3 => GrantStatus::Recall {
                         keep: most,
                         preempts: true,
                     },
                     _ => {
                         return LeaseMessage::LeaseReport(LeaseReport {
-                            serial,
+                            report_serial: serial,
                             term,
-                            room: most,
-                            count,
-                            lease,
+                            effective_limit: most,
+                            admitted_hits: count,
+                            lease_ceiling: lease,
                             covered: count,
-                            wanted: most,
-                            next_cost: lease,
+                            wanted_ceiling: most,
+                            first_uncovered_cost: lease,
                             has_mixed_costs: true,
-                            is_conditional: true,
+                            depends_on_other_limits: true,
                             is_request: true,
                         });
                     }
                 };
                 LeaseMessage::Grant(LeaseGrant {
-                    serial,
+                    acknowledged_report_serial: serial,
                     term,
-                    lease,
-                    others: count,
+                    lease_ceiling: lease,
+                    other_nodes_hits: count,
                     status: verdict,
                 })
             })
@@ -445,23 +455,23 @@ mod tests {
     #[test]
     fn the_encoding_is_the_one_in_the_protocol_specification() {
         let report = LeaseReport {
-            serial: 3,
+            report_serial: 3,
             term: 2,
-            room: 50,
-            count: 4,
-            lease: 6,
+            effective_limit: 50,
+            admitted_hits: 4,
+            lease_ceiling: 6,
             covered: 5,
-            wanted: 8,
-            next_cost: 3,
+            wanted_ceiling: 8,
+            first_uncovered_cost: 3,
             has_mixed_costs: false,
-            is_conditional: false,
+            depends_on_other_limits: false,
             is_request: true,
         };
         let grant = LeaseGrant {
-            serial: 3,
+            acknowledged_report_serial: 3,
             term: 2,
-            lease: 8,
-            others: 30,
+            lease_ceiling: 8,
+            other_nodes_hits: 30,
             status: GrantStatus::Recall {
                 keep: 1,
                 preempts: false,
@@ -480,7 +490,7 @@ mod tests {
             (ROW, LeaseMessage::LeaseReport(report)),
             (ROW, LeaseMessage::Grant(grant)),
         ];
-        assert_eq!(encode_leases(&frame(messages)), expected.concat());
+        assert_eq!(encode_leases(&build_lease_frame(messages)), expected.concat());
     }
 
     #[test]
@@ -488,21 +498,21 @@ mod tests {
         let with = |refunds| {
             let report = |refunds| PoolReport {
                 shape: PoolShape::slots(1),
-                refunds,
+                token_holds: refunds,
                 ..PoolReport::default()
             };
-            let reports =
-                [Refunds::default(), refunds].map(|refunds| (ROW, LeaseMessage::PoolReport(report(refunds))));
+            let reports = [TokenHolds::default(), refunds]
+                .map(|refunds| (ROW, LeaseMessage::PoolReport(report(refunds))));
             LeaseFrame {
-                condition: Some(NodeCondition::Ready),
-                ..frame(reports.to_vec())
+                sender_health: Some(NodeHealth::Ready),
+                ..build_lease_frame(reports.to_vec())
             }
         };
-        let sent = with(Refunds {
+        let sent = with(TokenHolds {
             pending: 7,
             refunded: 9,
         });
-        let (plain, mut bytes) = (encode_leases(&with(Refunds::default())), encode_leases(&sent));
+        let (plain, mut bytes) = (encode_leases(&with(TokenHolds::default())), encode_leases(&sent));
         assert_eq!(
             bytes,
             [&plain[..plain.len() - 2], &[6, 1, 0, 1, 1, 7, 9]].concat()
@@ -525,49 +535,55 @@ mod tests {
             (3, ArbiterLayout::new(500, false), &[3, 3, 0x7f, 0]),
             (0, ArbiterLayout::new(3, true), &[2, 3, 0x82]),
         ] {
-            let condition = Some(NodeCondition::Lagging);
+            let condition = Some(NodeHealth::Lagging);
             let bytes = encode_leases(&LeaseFrame {
-                condition,
+                sender_health: condition,
                 layout,
-                padding,
-                ..frame(Vec::new())
+                padding_bytes: padding,
+                ..build_lease_frame(Vec::new())
             });
             assert!(bytes.ends_with(tail));
             let decoded = decode_leases(&bytes).unwrap();
-            assert_eq!((decoded.condition, decoded.layout), (condition, layout));
+            assert_eq!((decoded.sender_health, decoded.layout), (condition, layout));
         }
     }
 
     #[test]
     fn a_report_that_contradicts_itself_or_is_too_large_is_rejected() {
         let valid = LeaseReport {
-            count: 1,
+            admitted_hits: 1,
             covered: 2,
-            lease: 2,
-            wanted: COUNT_MAX,
+            lease_ceiling: 2,
+            wanted_ceiling: COUNT_MAX,
             ..LeaseReport::default()
         };
         let decodes = |report| {
-            decode_leases(&encode_leases(&frame(vec![(
+            decode_leases(&encode_leases(&build_lease_frame(vec![(
                 ROW,
                 LeaseMessage::LeaseReport(report),
             )])))
             .is_ok()
         };
         assert!(decodes(valid));
-        assert!(!decodes(LeaseReport { count: 3, ..valid }));
-        assert!(!decodes(LeaseReport { lease: 1, ..valid }));
         assert!(!decodes(LeaseReport {
-            wanted: COUNT_MAX + 1,
+            admitted_hits: 3,
+            ..valid
+        }));
+        assert!(!decodes(LeaseReport {
+            lease_ceiling: 1,
+            ..valid
+        }));
+        assert!(!decodes(LeaseReport {
+            wanted_ceiling: COUNT_MAX + 1,
             ..valid
         }));
     }
 
     proptest! {
         #[test]
-        fn a_frame_decodes_to_itself_and_fits_its_size(messages in vec(message(), 0..30), padding in 0..2_000_usize, echo: u64) {
+        fn a_frame_decodes_to_itself_and_fits_its_size(messages in vec(any_lease_message(), 0..30), padding in 0..2_000_usize, echo: u64) {
             let messages = messages.into_iter().map(|message| (ROW, message)).collect();
-            let frame = LeaseFrame { padding, probe: Some(u64::MAX), echo: Some(echo), ..frame(messages) };
+            let frame = LeaseFrame { padding_bytes: padding, probe_timestamp: Some(u64::MAX), echoed_timestamp: Some(echo), ..build_lease_frame(messages) };
             let bytes = encode_leases(&frame);
             let body: usize = frame.messages.iter().map(|(row, message)| lease_message_bytes(row, *message)).sum();
             prop_assert!(bytes.len() <= super::super::frame_bytes(&frame.sender) + LEASE_HEADER_BYTES_MAX + body + padding);

@@ -22,15 +22,16 @@ use crate::replica::ReplicaId;
 
 pub use confirmation::{
     CONFIRMATION_BYTES_MAX, Confirmation, ConfirmationFrame, FRAME_VERSION_CONFIRMATIONS,
-    decode_confirmations, encode_confirmations, has_confirmations,
+    decode_confirmations, encode_confirmations, is_confirmation_frame,
 };
 pub(crate) use lease::{
     ArbiterLayout, GrantStatus, LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseGrant, LeaseMessage, LeaseReport,
-    NodeCondition, decode_leases, encode_leases, lease_message_bytes,
+    NodeHealth, decode_leases, encode_leases, lease_message_bytes,
 };
-pub use lease::{describe_leases, has_leases};
+pub use lease::{describe_lease_frame, is_lease_frame};
 pub use size::{
-    delta_bytes, digest_bytes, entry_bytes, frame_bytes, grants_bytes, group_bytes, row_bytes, transfer_bytes,
+    delta_overhead_bytes, digest_bytes, digest_entry_bytes, frame_bytes, grants_bytes, group_header_bytes,
+    row_bytes, transfer_bytes,
 };
 pub use weir_rules::{FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, WINDOW_MILLIS_MAX};
 
@@ -52,11 +53,11 @@ pub const COUNT_MAX: u64 = (1 << 40) - 1;
 
 /// The highest log version that a frame may contain. A million versions per second reach it in nine years, and it is low enough
 /// that arithmetic on versions cannot overflow.
-pub const VERSION_MAX: Version = 1 << 48;
+pub const LOG_VERSION_MAX: Version = 1 << 48;
 
 /// The most recipients of one replica's grants in one row. A row with that many takes 400 bytes and still fits every frame. A
 /// node seldom asks more than three peers.
-pub const GRANTS_MAX: usize = 16;
+pub const GRANTS_PER_ROW_MAX: usize = 16;
 
 /// A position in a replica's version log. Versions are contiguous and start at 1; 0 means "nothing yet".
 pub type Version = u64;
@@ -128,7 +129,7 @@ pub struct DeltaRow {
     pub key: RowKey,
     /// The subject's own count; 1 to [`COUNT_MAX`].
     pub count: u64,
-    /// The part of the count that the subject granted to other replicas: at most [`GRANTS_MAX`] grants, sorted by recipient.
+    /// The part of the count that the subject granted to other replicas: at most [`GRANTS_PER_ROW_MAX`] grants, sorted by recipient.
     /// Versions before 3 omit it.
     pub grants: Vec<Grant>,
 }
@@ -224,9 +225,9 @@ pub fn encode(frame: &Frame) -> Vec<u8> {
 pub fn encode_as(frame: &Frame, version: u8) -> Option<Vec<u8>> {
     let mut bytes = vec![version];
     match version {
-        1 => wire::write(&wire::to_v1(frame)?, &mut bytes),
-        2 => wire::write(&wire::to_v2(frame)?, &mut bytes),
-        3 => wire::write(&wire::to_v3(frame), &mut bytes),
+        1 => wire::encode_into(&wire::to_v1(frame)?, &mut bytes),
+        2 => wire::encode_into(&wire::to_v2(frame)?, &mut bytes),
+        3 => wire::encode_into(&wire::to_v3(frame), &mut bytes),
         _ => return None,
     }
     Some(bytes)
@@ -240,9 +241,9 @@ pub fn encode_as(frame: &Frame, version: u8) -> Option<Vec<u8>> {
 pub fn decode(bytes: &[u8]) -> Result<Frame, FrameError> {
     let (&version, rest) = bytes.split_first().ok_or(FrameError::Bounds("empty"))?;
     match version {
-        1 => wire::from_v1(wire::read(rest)?),
-        2 => wire::from_v2(wire::read(rest)?),
-        3 => wire::from_v3(wire::read(rest)?),
+        1 => wire::from_v1(wire::decode_exact(rest)?),
+        2 => wire::from_v2(wire::decode_exact(rest)?),
+        3 => wire::from_v3(wire::decode_exact(rest)?),
         _ => Err(FrameError::Version(version)),
     }
 }

@@ -12,7 +12,7 @@ pub fn frame_bytes(sender: &ReplicaId) -> usize {
 
 /// Returns the most bytes that a delta of `log` needs besides its groups.
 #[must_use]
-pub fn delta_bytes(log: &ReplicaId) -> usize {
+pub fn delta_overhead_bytes(log: &ReplicaId) -> usize {
     // Log, interval, complete_at, paused, number of groups.
     (1 + replica_bytes(log)) + 3 * 9 + 1 + 9
 }
@@ -26,7 +26,7 @@ pub fn digest_bytes(sender: &ReplicaId) -> usize {
 
 /// Returns the most bytes that a group header with this `subject` adds to a delta.
 #[must_use]
-pub fn group_bytes(subject: Option<&ReplicaId>) -> usize {
+pub fn group_header_bytes(subject: Option<&ReplicaId>) -> usize {
     // Subject, rule, window, number of rows and (in three bytes, as a frame holds fewer) of grants.
     1 + subject.map_or(0, replica_bytes) + 8 + 9 + 9 + 9 + 3
 }
@@ -57,7 +57,7 @@ pub fn transfer_bytes(transfer: &Transfer) -> usize {
 
 /// Returns the most bytes that `entry` adds to a digest.
 #[must_use]
-pub fn entry_bytes(entry: &DigestEntry) -> usize {
+pub fn digest_entry_bytes(entry: &DigestEntry) -> usize {
     replica_bytes(&entry.log) + 9 + 3 + entry.received.len() * 27
 }
 

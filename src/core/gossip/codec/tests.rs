@@ -4,32 +4,32 @@ use weir_rules::{KeyHash, RuleId, Window};
 use super::*;
 use crate::replica::Generation;
 
-fn replicas() -> impl Strategy<Value = ReplicaId> {
+fn any_replica() -> impl Strategy<Value = ReplicaId> {
     ("[a-z][a-z0-9-]{0,20}", any::<u64>()).prop_map(|(node, generation)| ReplicaId {
         node: node.parse().expect("a valid id"),
         generation: Generation(generation),
     })
 }
 
-fn windows() -> impl Strategy<Value = Window> {
+fn any_window() -> impl Strategy<Value = Window> {
     (0..u64::MAX / 2, 1..=WINDOW_MILLIS_MAX).prop_map(|(start, millis)| Window {
         start: UnixMillis(start),
         end: UnixMillis(start + millis),
     })
 }
 
-fn deltas() -> impl Strategy<Value = Delta> {
+fn any_delta() -> impl Strategy<Value = Delta> {
     let row = (
-        proptest::option::of(replicas()),
+        proptest::option::of(any_replica()),
         any::<u64>(),
-        windows(),
+        any_window(),
         any::<u128>(),
         1..=COUNT_MAX,
-        grants(),
+        any_grants(),
     );
     (
-        replicas(),
-        0..VERSION_MAX / 2,
+        any_replica(),
+        0..LOG_VERSION_MAX / 2,
         proptest::collection::vec(row, 1..20),
         any::<bool>(),
         0..9_u64,
@@ -64,8 +64,8 @@ fn deltas() -> impl Strategy<Value = Delta> {
 }
 
 /// Generates grants: usually none, and sometimes the maximum.
-fn grants() -> impl Strategy<Value = Vec<Grant>> {
-    let some = proptest::collection::btree_map(any::<u64>(), 1..=COUNT_MAX, 0..=GRANTS_MAX);
+fn any_grants() -> impl Strategy<Value = Vec<Grant>> {
+    let some = proptest::collection::btree_map(any::<u64>(), 1..=COUNT_MAX, 0..=GRANTS_PER_ROW_MAX);
     let some = some.prop_map(|grants| {
         grants
             .into_iter()
@@ -75,7 +75,7 @@ fn grants() -> impl Strategy<Value = Vec<Grant>> {
     prop_oneof![Just(Vec::new()), some]
 }
 
-fn transfers() -> impl Strategy<Value = Transfer> {
+fn any_transfer() -> impl Strategy<Value = Transfer> {
     let ask = (0..=COUNT_MAX, 0..=COUNT_MAX, 0..=COUNT_MAX).prop_map(|(a, b, need)| {
         let (held, target) = (a.min(b), a.max(b));
         TransferKind::Ask(TokenRequest { held, target, need })
@@ -83,7 +83,7 @@ fn transfers() -> impl Strategy<Value = Transfer> {
     let answer = (0..=COUNT_MAX, any::<bool>())
         .prop_map(|(granted, empty)| TransferKind::Answer(TokenReply { granted, empty }));
     let kind = prop_oneof![ask, answer];
-    (any::<u64>(), windows(), any::<u128>(), kind).prop_map(|(rule, window, key, kind)| Transfer {
+    (any::<u64>(), any_window(), any::<u128>(), kind).prop_map(|(rule, window, key, kind)| Transfer {
         key: RowKey {
             rule: RuleId(rule),
             window,
@@ -93,16 +93,16 @@ fn transfers() -> impl Strategy<Value = Transfer> {
     })
 }
 
-fn digests() -> impl Strategy<Value = Digest> {
+fn any_digest() -> impl Strategy<Value = Digest> {
     let entry = (
-        0..VERSION_MAX,
+        0..LOG_VERSION_MAX,
         proptest::collection::vec((0..1_000_u64, 1..9_u64), 0..4),
     );
-    let logs = proptest::collection::btree_map(replicas(), entry, 0..10);
+    let logs = proptest::collection::btree_map(any_replica(), entry, 0..10);
     (
         any::<bool>(),
-        proptest::option::of(replicas()),
-        proptest::option::of(replicas()),
+        proptest::option::of(any_replica()),
+        proptest::option::of(any_replica()),
         logs,
     )
         .prop_map(|(wants_reply, above, up_to, logs)| Digest {
@@ -129,13 +129,13 @@ fn digests() -> impl Strategy<Value = Digest> {
         })
 }
 
-fn frames() -> impl Strategy<Value = Frame> {
+fn any_frame() -> impl Strategy<Value = Frame> {
     let body = prop_oneof![
-        proptest::collection::vec(deltas(), 1..4).prop_map(Body::Deltas),
-        digests().prop_map(Body::Digest),
-        proptest::collection::vec(transfers(), 1..20).prop_map(Body::Transfers),
+        proptest::collection::vec(any_delta(), 1..4).prop_map(Body::Deltas),
+        any_digest().prop_map(Body::Digest),
+        proptest::collection::vec(any_transfer(), 1..20).prop_map(Body::Transfers),
     ];
-    (replicas(), any::<u64>(), body).prop_map(|(sender, at, body)| Frame {
+    (any_replica(), any::<u64>(), body).prop_map(|(sender, at, body)| Frame {
         sender,
         sent_at: UnixMillis(at),
         body,
@@ -144,7 +144,7 @@ fn frames() -> impl Strategy<Value = Frame> {
 
 proptest! {
     #[test]
-    fn a_frame_survives_the_wire_within_its_stated_size(frame in frames()) {
+    fn a_frame_survives_the_wire_within_its_stated_size(frame in any_frame()) {
         let bytes = encode(&frame);
         prop_assert_eq!(decode(&bytes).expect("decodes"), frame.clone());
         for version in FRAME_VERSION_MIN..FRAME_VERSION {
@@ -157,16 +157,16 @@ proptest! {
         }
         let row = |row: &DeltaRow, after| {
             let grants = grants_bytes(&row.grants);
-            group_bytes(row.subject.as_ref()) + row_bytes(row.version - after, row.count) + grants
+            group_header_bytes(row.subject.as_ref()) + row_bytes(row.version - after, row.count) + grants
         };
         let delta = |delta: &Delta| {
             let rows = delta.rows.iter().map(|each| row(each, delta.interval.after));
-            delta_bytes(&delta.log) + rows.sum::<usize>()
+            delta_overhead_bytes(&delta.log) + rows.sum::<usize>()
         };
         let most = match &frame.body {
             Body::Deltas(deltas) => frame_bytes(&frame.sender) + deltas.iter().map(delta).sum::<usize>(),
             Body::Digest(digest) => {
-                digest_bytes(&frame.sender) + digest.entries.iter().map(entry_bytes).sum::<usize>()
+                digest_bytes(&frame.sender) + digest.entries.iter().map(digest_entry_bytes).sum::<usize>()
             }
             Body::Transfers(transfers) => {
                 frame_bytes(&frame.sender) + transfers.iter().map(transfer_bytes).sum::<usize>()
@@ -176,7 +176,7 @@ proptest! {
     }
 
     #[test]
-    fn a_cut_or_lengthened_frame_is_refused(frame in frames(), cut in any::<prop::sample::Index>()) {
+    fn a_cut_or_lengthened_frame_is_refused(frame in any_frame(), cut in any::<prop::sample::Index>()) {
         let mut bytes = encode(&frame);
         prop_assert!(decode(&bytes[..cut.index(bytes.len())]).is_err());
         bytes.push(0);
@@ -278,7 +278,7 @@ fn grants_out_of_order_out_of_bounds_or_to_too_many_are_refused() {
     assert_eq!(refused(&[(2, 1), (2, 1)]), "grants not sorted");
     assert_eq!(refused(&[(1, 0)]), "count");
     assert_eq!(refused(&[(1, COUNT_MAX + 1)]), "count");
-    let takers: Vec<_> = (0..=GRANTS_MAX as u64).map(|taker| (taker, 1)).collect();
+    let takers: Vec<_> = (0..=GRANTS_PER_ROW_MAX as u64).map(|taker| (taker, 1)).collect();
     decode_with_grants(&takers[1..]).expect("as many as there may be");
     assert_eq!(refused(&takers), "takers of a row");
 }
@@ -330,7 +330,7 @@ fn a_hostile_length_is_refused_without_an_allocation() {
 }
 
 /// Returns as many copies of `part`, of `size` bytes each, as fit the largest frame that is sent.
-fn as_many_as_fit<T: Clone>(part: &T, overhead: usize, size: usize) -> Vec<T> {
+fn repeat_to_fill_frame<T: Clone>(part: &T, overhead: usize, size: usize) -> Vec<T> {
     vec![part.clone(); (FRAME_BYTES_SENT_MAX - overhead) / size]
 }
 
@@ -354,16 +354,16 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
         ..deltas[0].rows[0].clone()
     };
     // Each with another rule is a group of its own.
-    let alone = as_many_as_fit(
+    let alone = repeat_to_fill_frame(
         &row,
-        overhead + delta_bytes(&sender),
-        row_bytes(1, 1) + group_bytes(None),
+        overhead + delta_overhead_bytes(&sender),
+        row_bytes(1, 1) + group_header_bytes(None),
     );
     let alone = (0..).zip(alone).map(|(rule, mut row)| {
         row.key.rule = RuleId(rule);
         row
     });
-    let grants: Vec<_> = (1..=GRANTS_MAX as u64)
+    let grants: Vec<_> = (1..=GRANTS_PER_ROW_MAX as u64)
         .map(|taker| Grant { taker, hits: 1 })
         .collect();
     let decode_with_grants = DeltaRow {
@@ -376,7 +376,7 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
         confirmed: 1,
         received: Vec::new(),
     };
-    let entries = as_many_as_fit(&entry, digest_bytes(&sender), entry_bytes(&entry));
+    let entries = repeat_to_fill_frame(&entry, digest_bytes(&sender), digest_entry_bytes(&entry));
     let entries = (0..).zip(entries).map(|(generation, mut entry)| {
         entry.log.generation = Generation(generation);
         entry
@@ -388,21 +388,29 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
             empty: false,
         }),
     };
-    let one = overhead + delta_bytes(&sender);
+    let one = overhead + delta_overhead_bytes(&sender);
     let bodies = [
-        Body::Deltas(vec![delta(as_many_as_fit(&row, one, row_bytes(1, 1)))]),
+        Body::Deltas(vec![delta(repeat_to_fill_frame(&row, one, row_bytes(1, 1)))]),
         Body::Deltas(vec![delta(alone.collect())]),
-        Body::Deltas(vec![delta(as_many_as_fit(
+        Body::Deltas(vec![delta(repeat_to_fill_frame(
             &decode_with_grants,
             one,
             granting_bytes,
         ))]),
-        Body::Deltas(as_many_as_fit(&delta(Vec::new()), overhead, delta_bytes(&sender))),
+        Body::Deltas(repeat_to_fill_frame(
+            &delta(Vec::new()),
+            overhead,
+            delta_overhead_bytes(&sender),
+        )),
         Body::Digest(Digest {
             entries: entries.collect(),
             ..Digest::default()
         }),
-        Body::Transfers(as_many_as_fit(&transfer, overhead, transfer_bytes(&transfer))),
+        Body::Transfers(repeat_to_fill_frame(
+            &transfer,
+            overhead,
+            transfer_bytes(&transfer),
+        )),
     ];
     for (place, body) in bodies.into_iter().enumerate() {
         let frame = Frame {

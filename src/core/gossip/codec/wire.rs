@@ -5,8 +5,9 @@ use bincode::{Decode, Encode};
 use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 
 use super::{
-    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, FRAME_BYTES_MAX, Frame, FrameError, GRANTS_MAX,
-    Grant, Interval, ReceivedInterval, Transfer, TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX,
+    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, FRAME_BYTES_MAX, Frame, FrameError,
+    GRANTS_PER_ROW_MAX, Grant, Interval, LOG_VERSION_MAX, ReceivedInterval, Transfer, TransferKind, Version,
+    WINDOW_MILLIS_MAX,
 };
 use crate::bounded::{TokenReply, TokenRequest};
 use crate::replica::{Generation, ReplicaId};
@@ -32,35 +33,35 @@ pub(super) struct WireFrame<Body> {
 
 #[derive(Encode, Decode)]
 pub(super) enum BodyV1 {
-    Delta(WireDelta<WireGroup>),
+    Delta(WireDelta<WireRowGroup>),
     Digest(WireDigest),
 }
 
 #[derive(Encode, Decode)]
 pub(super) enum BodyV2 {
-    Deltas(Vec<WireDelta<WireGroup>>),
+    Deltas(Vec<WireDelta<WireRowGroup>>),
     Digest(WireDigest),
 }
 
 #[derive(Encode, Decode)]
 pub(super) enum BodyV3 {
-    Deltas(Vec<WireDelta<WireGroupV3>>),
+    Deltas(Vec<WireDelta<WireRowGroupV3>>),
     Digest(WireDigest),
     Transfers(Vec<WireTransfer>),
 }
 
 #[derive(Encode, Decode)]
 pub(super) struct WireDelta<Group> {
-    log: Option<WireReplica>,
+    log_owner: Option<WireReplica>,
     interval: Interval,
-    complete_at: u64,
-    paused: bool,
+    complete_at_version: u64,
+    is_paused_with_more: bool,
     groups: Vec<Group>,
 }
 
 #[derive(Encode, Decode)]
-pub(super) struct WireGroup {
-    subject: Option<WireReplica>,
+pub(super) struct WireRowGroup {
+    count_owner: Option<WireReplica>,
     rule: [u8; 8],
     window_start: u64,
     window_millis: u64,
@@ -76,8 +77,8 @@ struct WireRow {
 
 /// A group of rows in version 3, with the grants of their subject.
 #[derive(Encode, Decode)]
-pub(super) struct WireGroupV3 {
-    group: WireGroup,
+pub(super) struct WireRowGroupV3 {
+    group: WireRowGroup,
     grants: Vec<WireGrant>,
 }
 
@@ -88,8 +89,8 @@ struct WireGrant {
     hits: u64,
 }
 
-impl From<WireGroup> for WireGroupV3 {
-    fn from(group: WireGroup) -> Self {
+impl From<WireRowGroup> for WireRowGroupV3 {
+    fn from(group: WireRowGroup) -> Self {
         Self {
             group,
             grants: Vec::new(),
@@ -97,8 +98,8 @@ impl From<WireGroup> for WireGroupV3 {
     }
 }
 
-impl From<WireGroupV3> for WireGroup {
-    fn from(v3: WireGroupV3) -> Self {
+impl From<WireRowGroupV3> for WireRowGroup {
+    fn from(v3: WireRowGroupV3) -> Self {
         v3.group
     }
 }
@@ -128,19 +129,19 @@ pub(super) struct WireDigest {
 
 #[derive(Encode, Decode)]
 struct WireDigestEntry {
-    log: WireReplica,
-    confirmed: u64,
-    received: Vec<ReceivedInterval>,
+    log_owner: WireReplica,
+    contiguous_version: u64,
+    received_intervals: Vec<ReceivedInterval>,
 }
 
 /// Appends the encoding of `wire` to `bytes`.
-pub(super) fn write(wire: &impl Encode, bytes: &mut Vec<u8>) {
+pub(super) fn encode_into(wire: &impl Encode, bytes: &mut Vec<u8>) {
     bincode::encode_into_std_write(wire, bytes, bincode::config::standard())
         .expect("writing to a Vec does not fail and every field has a plain encoding");
 }
 
 /// Decodes `bytes`, and rejects trailing bytes.
-pub(super) fn read<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
+pub(super) fn decode_exact<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
     let (wire, used): (W, usize) = bincode::decode_from_slice(bytes, wire_config())?;
     if used == bytes.len() {
         Ok(wire)
@@ -150,7 +151,7 @@ pub(super) fn read<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
 }
 
 /// Reads the start of `bytes`, and ignores the rest.
-pub(super) fn read_prefix<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
+pub(super) fn decode_prefix<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
     Ok(bincode::decode_from_slice(bytes, wire_config())?.0)
 }
 
@@ -189,7 +190,7 @@ pub(super) fn to_v3(frame: &Frame) -> WireFrame<BodyV3> {
 
 /// Validates and converts a frame of version 1.
 pub(super) fn from_v1(wire: WireFrame<BodyV1>) -> Result<Frame, FrameError> {
-    check_frame(wire, |body, sender| {
+    frame_from_wire(wire, |body, sender| {
         Ok(match body {
             BodyV1::Delta(delta) => Body::Deltas(vec![delta_from_wire(delta, sender)?]),
             BodyV1::Digest(digest) => Body::Digest(digest_from_wire(digest)?),
@@ -199,7 +200,7 @@ pub(super) fn from_v1(wire: WireFrame<BodyV1>) -> Result<Frame, FrameError> {
 
 /// Validates and converts a frame of version 2.
 pub(super) fn from_v2(wire: WireFrame<BodyV2>) -> Result<Frame, FrameError> {
-    check_frame(wire, |body, sender| {
+    frame_from_wire(wire, |body, sender| {
         Ok(match body {
             BodyV2::Deltas(deltas) => deltas_from_wire(deltas, sender)?,
             BodyV2::Digest(digest) => Body::Digest(digest_from_wire(digest)?),
@@ -209,7 +210,7 @@ pub(super) fn from_v2(wire: WireFrame<BodyV2>) -> Result<Frame, FrameError> {
 
 /// Validates and converts a frame of version 3.
 pub(super) fn from_v3(wire: WireFrame<BodyV3>) -> Result<Frame, FrameError> {
-    check_frame(wire, |body, sender| {
+    frame_from_wire(wire, |body, sender| {
         Ok(match body {
             BodyV3::Deltas(deltas) => deltas_from_wire(deltas, sender)?,
             BodyV3::Digest(digest) => Body::Digest(digest_from_wire(digest)?),
@@ -232,7 +233,7 @@ fn wrap_body<B>(frame: &Frame, body: B) -> WireFrame<B> {
     }
 }
 
-fn check_frame<B>(
+fn frame_from_wire<B>(
     wire: WireFrame<B>,
     check: impl FnOnce(B, &ReplicaId) -> Result<Body, FrameError>,
 ) -> Result<Frame, FrameError> {
@@ -254,7 +255,7 @@ fn digest_to_wire(digest: &Digest) -> WireDigest {
     }
 }
 
-fn deltas_to_wire<G: From<WireGroupV3>>(deltas: &[Delta], sender: &ReplicaId) -> Vec<WireDelta<G>> {
+fn deltas_to_wire<G: From<WireRowGroupV3>>(deltas: &[Delta], sender: &ReplicaId) -> Vec<WireDelta<G>> {
     deltas.iter().map(|delta| delta_to_wire(delta, sender)).collect()
 }
 
@@ -265,7 +266,7 @@ struct GroupBuilder<'a> {
     grants: Vec<WireGrant>,
 }
 
-fn delta_to_wire<G: From<WireGroupV3>>(delta: &Delta, sender: &ReplicaId) -> WireDelta<G> {
+fn delta_to_wire<G: From<WireRowGroupV3>>(delta: &Delta, sender: &ReplicaId) -> WireDelta<G> {
     let mut groups: Vec<GroupBuilder<'_>> = Vec::new();
     for row in &delta.rows {
         let wire = WireRow {
@@ -294,20 +295,20 @@ fn delta_to_wire<G: From<WireGroupV3>>(delta: &Delta, sender: &ReplicaId) -> Wir
     }
     let groups = groups.into_iter().map(|GroupBuilder { header, rows, grants }| {
         let (subject, rule, window) = header;
-        let group = WireGroup {
-            subject: subject.map(replica_to_wire),
+        let group = WireRowGroup {
+            count_owner: subject.map(replica_to_wire),
             rule: rule.0.to_le_bytes(),
             window_start: window.start.0,
             window_millis: window.end.0.saturating_sub(window.start.0),
             rows,
         };
-        WireGroupV3 { group, grants }.into()
+        WireRowGroupV3 { group, grants }.into()
     });
     WireDelta {
-        log: (delta.log != *sender).then(|| replica_to_wire(&delta.log)),
+        log_owner: (delta.log != *sender).then(|| replica_to_wire(&delta.log)),
         interval: delta.interval,
-        complete_at: delta.complete_at,
-        paused: delta.paused,
+        complete_at_version: delta.complete_at,
+        is_paused_with_more: delta.paused,
         groups: groups.collect(),
     }
 }
@@ -330,9 +331,9 @@ fn transfer_to_wire(transfer: &Transfer) -> WireTransfer {
 
 fn entry_to_wire(entry: &DigestEntry) -> WireDigestEntry {
     WireDigestEntry {
-        log: replica_to_wire(&entry.log),
-        confirmed: entry.confirmed,
-        received: entry.received.clone(),
+        log_owner: replica_to_wire(&entry.log),
+        contiguous_version: entry.confirmed,
+        received_intervals: entry.received.clone(),
     }
 }
 
@@ -343,7 +344,7 @@ pub(super) fn replica_to_wire(replica: &ReplicaId) -> WireReplica {
     }
 }
 
-fn deltas_from_wire<G: Into<WireGroupV3>>(
+fn deltas_from_wire<G: Into<WireRowGroupV3>>(
     deltas: Vec<WireDelta<G>>,
     sender: &ReplicaId,
 ) -> Result<Body, FrameError> {
@@ -354,19 +355,19 @@ fn deltas_from_wire<G: Into<WireGroupV3>>(
     deltas.collect::<Result<_, _>>().map(Body::Deltas)
 }
 
-fn delta_from_wire<G: Into<WireGroupV3>>(
+fn delta_from_wire<G: Into<WireRowGroupV3>>(
     wire: WireDelta<G>,
     sender: &ReplicaId,
 ) -> Result<Delta, FrameError> {
     let interval = check_interval(wire.interval)?;
-    if wire.complete_at < interval.to {
+    if wire.complete_at_version < interval.to {
         return Err(FrameError::Bounds("complete before its own end"));
     }
-    let groups: Vec<WireGroupV3> = wire.groups.into_iter().map(Into::into).collect();
+    let groups: Vec<WireRowGroupV3> = wire.groups.into_iter().map(Into::into).collect();
     let mut rows = Vec::with_capacity(groups.iter().map(|v3| v3.group.rows.len()).sum());
-    for WireGroupV3 { group, grants } in groups {
+    for WireRowGroupV3 { group, grants } in groups {
         let first = rows.len();
-        let subject = group.subject.as_ref().map(replica_from_wire).transpose()?;
+        let subject = group.count_owner.as_ref().map(replica_from_wire).transpose()?;
         let window = check_window(group.window_start, group.window_millis)?;
         let rule = RuleId(u64::from_le_bytes(group.rule));
         for row in group.rows {
@@ -400,19 +401,19 @@ fn delta_from_wire<G: Into<WireGroupV3>>(
         let tie = || a.subject.cmp(&b.subject).then_with(rest);
         a.version.cmp(&b.version).then_with(tie)
     });
-    let log = wire.log.as_ref().map(replica_from_wire).transpose()?;
+    let log = wire.log_owner.as_ref().map(replica_from_wire).transpose()?;
     Ok(Delta {
         log: log.unwrap_or_else(|| sender.clone()),
         interval,
-        complete_at: check_version(wire.complete_at)?,
-        paused: wire.paused,
+        complete_at: check_version(wire.complete_at_version)?,
+        paused: wire.is_paused_with_more,
         rows,
     })
 }
 
 /// Adds a grant to `row`. A row's grants must be sorted by recipient, and duplicates are rejected.
 fn grant_from_wire(row: &mut DeltaRow, wire: &WireGrant) -> Result<(), FrameError> {
-    if row.grants.len() >= GRANTS_MAX {
+    if row.grants.len() >= GRANTS_PER_ROW_MAX {
         return Err(FrameError::Bounds("takers of a row"));
     }
     if row.grants.last().is_some_and(|last| last.taker >= wire.recipient) {
@@ -448,11 +449,11 @@ fn transfer_from_wire(wire: &WireTransfer) -> Result<Transfer, FrameError> {
 
 fn digest_from_wire(wire: WireDigest) -> Result<Digest, FrameError> {
     let entries = wire.entries.into_iter().map(|entry| {
-        let received = entry.received.into_iter().map(check_received);
+        let received = entry.received_intervals.into_iter().map(check_received);
         let received = received.collect::<Result<Vec<_>, _>>()?;
         Ok(DigestEntry {
-            log: replica_from_wire(&entry.log)?,
-            confirmed: check_version(entry.confirmed)?,
+            log: replica_from_wire(&entry.log_owner)?,
+            confirmed: check_version(entry.contiguous_version)?,
             received,
         })
     });
@@ -484,7 +485,7 @@ fn check_interval(interval: Interval) -> Result<Interval, FrameError> {
 }
 
 fn check_version(version: Version) -> Result<Version, FrameError> {
-    if version <= VERSION_MAX {
+    if version <= LOG_VERSION_MAX {
         Ok(version)
     } else {
         Err(FrameError::Bounds("version"))

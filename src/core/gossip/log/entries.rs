@@ -59,7 +59,7 @@ impl Chunk {
     }
 
     /// Returns the offset of `version` from the base, or `None` if it is out of range.
-    fn offset(&self, version: Version) -> Option<u32> {
+    fn version_offset(&self, version: Version) -> Option<u32> {
         u32::try_from(version.checked_sub(self.base_version)?).ok()
     }
 
@@ -82,7 +82,7 @@ impl Chunk {
 
 /// The position of an entry: its chunk, and its index in that chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Position {
+struct EntryPosition {
     chunk: usize,
     index: usize,
 }
@@ -109,7 +109,7 @@ impl LogEntries {
         self.len += 1;
         if let Some(chunk) = self.chunks.last_mut()
             && chunk.entries.len() < CHUNK_LEN
-            && let Some(offset) = chunk.offset(entry.version)
+            && let Some(offset) = chunk.version_offset(entry.version)
         {
             let rest = entry.row;
             chunk.entries.push(PackedEntry {
@@ -126,7 +126,7 @@ impl LogEntries {
     /// Inserts `entry` after all entries that are not newer, or replaces the one with the same version, slot and subject.
     pub(super) fn insert(&mut self, entry: LogEntry) {
         if let Some(position) = self.find(entry) {
-            if let Some(known) = self.packed_mut(position) {
+            if let Some(known) = self.packed_entry_mut(position) {
                 known.row = entry.row;
             }
             return;
@@ -141,7 +141,7 @@ impl LogEntries {
         if !within.rebase(entry.version) {
             return self.chunks.insert(chunk, Chunk::new(entry, 1));
         }
-        let Some(offset) = within.offset(entry.version) else {
+        let Some(offset) = within.version_offset(entry.version) else {
             unreachable!("not above the newest of its chunk, and the base is not above it");
         };
         let rest = entry.row;
@@ -209,32 +209,32 @@ impl LogEntries {
     }
 
     /// Returns the position of the first entry that is not below `version`.
-    fn lower_bound(&self, version: Version) -> Position {
+    fn lower_bound(&self, version: Version) -> EntryPosition {
         let chunks = &self.chunks;
         let chunk = chunks.partition_point(|chunk| chunk.last_version() < version);
         let index = chunks.get(chunk).map_or(0, |chunk| chunk.lower_bound(version));
-        Position { chunk, index }
+        EntryPosition { chunk, index }
     }
 
     /// Iterates over the entries from `first` on, with their positions.
-    fn iter_from(&self, first: Position) -> impl Iterator<Item = (Position, LogEntry)> {
+    fn iter_from(&self, first: EntryPosition) -> impl Iterator<Item = (EntryPosition, LogEntry)> {
         let chunks = self.chunks.iter().enumerate().skip(first.chunk);
         chunks.flat_map(move |(at, chunk)| {
             let skip = if at == first.chunk { first.index } else { 0 };
             let entries = chunk.entries.iter().enumerate().skip(skip);
-            entries.map(move |(index, packed)| (Position { chunk: at, index }, chunk.unpack(*packed)))
+            entries.map(move |(index, packed)| (EntryPosition { chunk: at, index }, chunk.unpack(*packed)))
         })
     }
 
-    fn find(&self, entry: LogEntry) -> Option<Position> {
+    fn find(&self, entry: LogEntry) -> Option<EntryPosition> {
         let mut here = self
             .iter_from(self.lower_bound(entry.version))
             .take_while(|(_, known)| known.version == entry.version);
-        here.find(|(_, known)| known.identity() == entry.identity())
+        here.find(|(_, known)| known.dedup_key() == entry.dedup_key())
             .map(|(position, _)| position)
     }
 
-    fn packed_mut(&mut self, position: Position) -> Option<&mut PackedEntry> {
+    fn packed_entry_mut(&mut self, position: EntryPosition) -> Option<&mut PackedEntry> {
         let chunk = self.chunks.get_mut(position.chunk)?;
         chunk.entries.get_mut(position.index)
     }
@@ -260,60 +260,60 @@ mod tests {
     use crate::table::RowRef;
 
     #[derive(Clone, Debug)]
-    enum Change {
+    enum LogOperation {
         /// Appends entries: the version gap before the first, and their number.
         Append(u64, usize),
         /// Inserts an entry: its distance below the last version, and its slot.
         Insert(u64, u32),
         SplitOff(u64),
-        KeepSlots(u32),
+        RemoveSlotEntries(u32),
     }
 
-    fn entry(version: u64, slot: u32, epoch: u32) -> LogEntry {
+    fn build_entry(version: u64, slot: u32, epoch: u32) -> LogEntry {
         LogEntry::new(version, RowRef { slot, epoch }, OriginIndex(3))
     }
 
-    fn changes() -> impl Strategy<Value = Vec<Change>> {
+    fn arbitrary_operations() -> impl Strategy<Value = Vec<LogOperation>> {
         let back = prop_oneof![0..20_u64, 0..3_000_u64, 0..1_u64 << 34];
         let ahead = prop_oneof![1..4_u64, (1_u64 << 32) - 2..(1 << 32) + 2];
         let change = prop_oneof![
-            4 => (ahead, 1..600_usize).prop_map(|(by, count)| Change::Append(by, count)),
-            8 => (back.clone(), 0..3_u32).prop_map(|(by, slot)| Change::Insert(by, slot)),
-            1 => back.prop_map(Change::SplitOff),
-            1 => (0..3_u32).prop_map(Change::KeepSlots),
+            4 => (ahead, 1..600_usize).prop_map(|(by, count)| LogOperation::Append(by, count)),
+            8 => (back.clone(), 0..3_u32).prop_map(|(by, slot)| LogOperation::Insert(by, slot)),
+            1 => back.prop_map(LogOperation::SplitOff),
+            1 => (0..3_u32).prop_map(LogOperation::RemoveSlotEntries),
         ];
         vec(change, 1..60)
     }
 
     proptest! {
         #[test]
-        fn chunks_hold_what_a_sorted_list_holds(changes in changes()) {
+        fn chunks_hold_what_a_sorted_list_holds(changes in arbitrary_operations()) {
             let mut entries = LogEntries::default();
             let mut list: Vec<LogEntry> = Vec::new();
             for (turn, change) in (1..).zip(changes) {
                 let last = list.last().map_or(0, |entry| entry.version());
                 match change {
-                    Change::Append(by, count) => for n in 0..count as u64 {
-                        let new = entry(last + by + n, (n % 3) as u32, turn);
+                    LogOperation::Append(by, count) => for n in 0..count as u64 {
+                        let new = build_entry(last + by + n, (n % 3) as u32, turn);
                         entries.push(new);
                         list.push(new);
                     },
-                    Change::Insert(by, slot) => {
-                        let new = entry(last.saturating_sub(by).max(1), slot, turn);
+                    LogOperation::Insert(by, slot) => {
+                        let new = build_entry(last.saturating_sub(by).max(1), slot, turn);
                         entries.insert(new);
-                        match list.iter_mut().find(|known| known.identity() == new.identity()) {
+                        match list.iter_mut().find(|known| known.dedup_key() == new.dedup_key()) {
                             Some(known) => *known = new,
                             None => list.insert(list.partition_point(|e| e.version() <= new.version()), new),
                         }
                     }
-                    Change::SplitOff(by) => {
+                    LogOperation::SplitOff(by) => {
                         let after = last.saturating_sub(by);
                         let upper = list.split_off(list.partition_point(|e| e.version() <= after));
                         prop_assert_eq!(entries.split_off(after).into_iter().collect::<Vec<_>>(), upper);
                     }
-                    Change::KeepSlots(slot) => {
-                        entries.retain(|known| known.slot() != slot);
-                        list.retain(|known| known.slot() != slot);
+                    LogOperation::RemoveSlotEntries(slot) => {
+                        entries.retain(|known| known.table_slot() != slot);
+                        list.retain(|known| known.table_slot() != slot);
                     }
                 }
                 prop_assert_eq!(entries.entries_after(0).collect::<Vec<_>>(), &list[..]);

@@ -2,7 +2,7 @@
 //!
 //! A range of a log can arrive long before earlier ranges. Its rows are merged immediately, since merges commute. The range is
 //! *claimed* only when all earlier versions are held, as well as every row that has since moved from it to a later version
-//! (`complete_at`). [`LogProgress::confirmed`] is the highest claimed version, with this invariant:
+//! (`complete_at`). [`LogProgress::confirmed_version`] is the highest claimed version, with this invariant:
 //!
 //! > For every row that the owner released at a version up to `confirmed`, this replica holds at least
 //! > the count that was released there, or the row's window has ended.
@@ -17,23 +17,23 @@ const SEGMENTS_MAX: usize = 256;
 
 /// The maximum number of distinct `complete_at` values in a condensed contiguous range. Each sender has its own value, which
 /// changes with each compaction.
-const COMPLETE_AT_VALUES_MAX: usize = 12;
+const DISTINCT_COMPLETION_VERSIONS_MAX: usize = 12;
 
 type Segment = ReceivedInterval;
 
 /// The confirmed version of one log, and the ranges received above it. `T` is the row that is pending at a version.
 #[derive(Debug)]
 pub(crate) struct LogProgress<T> {
-    confirmed: Version,
-    segments: Vec<Segment>,
+    confirmed_version: Version,
+    received_segments: Vec<Segment>,
     pending_rows: BTreeMap<Version, T>,
 }
 
 impl<T> Default for LogProgress<T> {
     fn default() -> Self {
         Self {
-            confirmed: 0,
-            segments: Vec::new(),
+            confirmed_version: 0,
+            received_segments: Vec::new(),
             pending_rows: BTreeMap::new(),
         }
     }
@@ -41,46 +41,47 @@ impl<T> Default for LogProgress<T> {
 
 impl<T> LogProgress<T> {
     /// Returns the version up to which the log is held completely.
-    pub(crate) fn confirmed(&self) -> Version {
-        self.confirmed
+    pub(crate) fn confirmed_version(&self) -> Version {
+        self.confirmed_version
     }
 
-    /// Returns the first `max` received ranges above the confirmed version. `max` should exceed [`COMPLETE_AT_VALUES_MAX`], so that a
+    /// Returns the first `max` received ranges above the confirmed version. `max` should exceed [`DISTINCT_COMPLETION_VERSIONS_MAX`], so that a
     /// repair based on them starts with missing data.
     pub(crate) fn received_ranges(&self, max: usize) -> Vec<ReceivedInterval> {
-        let mut received = condense_segments(&self.segments);
+        let mut received = condense_segments(&self.received_segments);
         received.truncate(max);
         received
     }
 
     /// Returns the number of versions up to `to` that were received, confirmed or not.
-    pub(crate) fn count_received(&self, to: Version) -> Version {
-        let beyond = self.segments.iter().map(|segment| {
+    pub(crate) fn count_received_versions(&self, to: Version) -> Version {
+        let beyond = self.received_segments.iter().map(|segment| {
             let end = segment.interval.to.min(to);
             end.saturating_sub(segment.interval.after)
         });
-        self.confirmed.min(to) + beyond.sum::<Version>()
+        self.confirmed_version.min(to) + beyond.sum::<Version>()
     }
 
     /// Returns whether versions are missing before a received range.
     pub(crate) fn has_gap(&self) -> bool {
-        let (first, mut pairs) = (self.segments.first(), self.segments.windows(2));
-        first.is_some_and(|first| first.interval.after > self.confirmed)
+        let (first, mut pairs) = (self.received_segments.first(), self.received_segments.windows(2));
+        first.is_some_and(|first| first.interval.after > self.confirmed_version)
             || pairs.any(|pair| pair[0].interval.to < pair[1].interval.after)
     }
 
-    /// Returns whether `range`, with rows at `versions`, can be recorded within the limit of `pending_max` pending rows. A
+    /// Returns whether `range`, with rows at `versions`, can be recorded within the limit of `pending_rows_max` pending rows. A
     /// range that is confirmed immediately always fits.
     pub(crate) fn has_room(&self, range: ReceivedInterval, versions: &[Version], pending_max: usize) -> bool {
         let (interval, complete_at) = (range.interval, range.complete_at);
-        let continues = interval.after <= self.confirmed && complete_at <= interval.to;
-        if continues || interval.to <= self.confirmed {
+        let continues = interval.after <= self.confirmed_version && complete_at <= interval.to;
+        if continues || interval.to <= self.confirmed_version {
             return true;
         }
-        let is_fresh =
-            |version: &&Version| **version > self.confirmed && !self.pending_rows.contains_key(version);
+        let is_fresh = |version: &&Version| {
+            **version > self.confirmed_version && !self.pending_rows.contains_key(version)
+        };
         let fresh = versions.iter().filter(is_fresh).count();
-        self.segments.len() + 2 <= SEGMENTS_MAX && self.pending_rows.len() + fresh <= pending_max
+        self.received_segments.len() + 2 <= SEGMENTS_MAX && self.pending_rows.len() + fresh <= pending_max
     }
 
     /// Discards the highest ranges above `range` until it fits, and returns their pending rows. The confirmed version advances
@@ -92,12 +93,12 @@ impl<T> LogProgress<T> {
         pending_max: usize,
     ) -> Vec<T> {
         let mut evicted = Vec::new();
-        if self.segments.len() + 2 > SEGMENTS_MAX {
-            self.segments = condense_segments(&self.segments);
+        if self.received_segments.len() + 2 > SEGMENTS_MAX {
+            self.received_segments = condense_segments(&self.received_segments);
         }
         while !self.has_room(range, versions, pending_max) {
             let beyond = |last: &mut Segment| last.interval.after >= range.interval.to;
-            let Some(last) = self.segments.pop_if(beyond) else {
+            let Some(last) = self.received_segments.pop_if(beyond) else {
                 break;
             };
             let removed = self
@@ -110,14 +111,14 @@ impl<T> LogProgress<T> {
 
     /// Records a received `interval` and its `rows`, which count once the log is held up to `complete_at`. `join` combines a
     /// pending row with a new one at the same version. Returns the newly confirmed rows in ascending order.
-    pub(crate) fn record(
+    pub(crate) fn record_interval(
         &mut self,
         interval: Interval,
         complete_at: Version,
         rows: impl IntoIterator<Item = (Version, T)>,
         join: impl Fn(T, T) -> T,
     ) -> Vec<(Version, T)> {
-        let confirmed = self.confirmed;
+        let confirmed = self.confirmed_version;
         for (version, row) in rows.into_iter().filter(|(version, _)| *version > confirmed) {
             let row = match self.pending_rows.remove(&version) {
                 Some(known) => join(known, row),
@@ -135,14 +136,14 @@ impl<T> LogProgress<T> {
                 complete_at,
             });
         }
-        self.advance()
+        self.advance_confirmed_version()
     }
 
     /// Lowers the confirmed version to `to` and discards the ranges above it, because rows are missing there. Returns the
     /// pending rows of those ranges.
-    pub(crate) fn lower_confirmed(&mut self, to: Version) -> Vec<T> {
-        self.confirmed = self.confirmed.min(to);
-        self.segments.retain_mut(|segment| {
+    pub(crate) fn lower_confirmed_version(&mut self, to: Version) -> Vec<T> {
+        self.confirmed_version = self.confirmed_version.min(to);
+        self.received_segments.retain_mut(|segment| {
             segment.interval.to = segment.interval.to.min(to);
             segment.interval.after < segment.interval.to
         });
@@ -151,7 +152,7 @@ impl<T> LogProgress<T> {
     }
 
     /// Returns whether any rows are pending above the confirmed version.
-    pub(crate) fn has_pending(&self) -> bool {
+    pub(crate) fn has_pending_rows(&self) -> bool {
         !self.pending_rows.is_empty()
     }
 
@@ -161,17 +162,17 @@ impl<T> LogProgress<T> {
     }
 
     /// Discards all ranges above the confirmed version, and returns their pending rows.
-    pub(crate) fn take_pending(&mut self) -> Vec<T> {
-        self.segments.clear();
+    pub(crate) fn take_pending_rows(&mut self) -> Vec<T> {
+        self.received_segments.clear();
         std::mem::take(&mut self.pending_rows).into_values().collect()
     }
 
     /// Merges `new` into the received ranges. Where they overlap, the lower `complete_at` applies, because the rows of both
     /// transmissions were received.
     fn merge_segment(&mut self, new: Segment) {
-        let mut merged = Vec::with_capacity(self.segments.len() + 2);
+        let mut merged = Vec::with_capacity(self.received_segments.len() + 2);
         let mut cursor = new.interval.after;
-        for old in std::mem::take(&mut self.segments) {
+        for old in std::mem::take(&mut self.received_segments) {
             if old.interval.to <= new.interval.after {
                 merged.push(old);
                 continue;
@@ -201,13 +202,13 @@ impl<T> LogProgress<T> {
             }
             joins
         });
-        self.segments = merged;
+        self.received_segments = merged;
     }
 
     /// Advances the confirmed version to the last contiguous segment end that satisfies every `complete_at` before it.
-    fn advance(&mut self) -> Vec<(Version, T)> {
-        let (mut reached, mut needed, mut closed) = (self.confirmed, 0, self.confirmed);
-        for segment in &self.segments {
+    fn advance_confirmed_version(&mut self) -> Vec<(Version, T)> {
+        let (mut reached, mut needed, mut closed) = (self.confirmed_version, 0, self.confirmed_version);
+        for segment in &self.received_segments {
             if segment.interval.after > reached {
                 break;
             }
@@ -217,11 +218,12 @@ impl<T> LogProgress<T> {
                 closed = reached;
             }
         }
-        if closed == self.confirmed {
+        if closed == self.confirmed_version {
             return Vec::new();
         }
-        self.confirmed = closed;
-        self.segments.retain(|segment| segment.interval.to > closed);
+        self.confirmed_version = closed;
+        self.received_segments
+            .retain(|segment| segment.interval.to > closed);
         // A hostile peer may send the maximum version.
         let next = closed.checked_add(1);
         let later = next
@@ -249,7 +251,7 @@ fn condense_segments(segments: &[Segment]) -> Vec<Segment> {
                     last.interval.to = segment.interval.to;
                     continue;
                 }
-                if condensed.len() - run >= COMPLETE_AT_VALUES_MAX
+                if condensed.len() - run >= DISTINCT_COMPLETION_VERSIONS_MAX
                     && let [first, second, ..] = &mut condensed[run..]
                 {
                     second.interval.after = first.interval.after;
@@ -278,16 +280,16 @@ mod tests {
 
     use super::*;
 
-    fn record(progress: &mut LogProgress<u64>, after: u64, to: u64, complete_at: u64) -> Vec<u64> {
+    fn record_interval(progress: &mut LogProgress<u64>, after: u64, to: u64, complete_at: u64) -> Vec<u64> {
         let rows = (after + 1..=to).map(|version| (version, version));
-        let applied = progress.record(Interval { after, to }, complete_at, rows, |_, new| new);
+        let applied = progress.record_interval(Interval { after, to }, complete_at, rows, |_, new| new);
         applied.into_iter().map(|(version, _)| version).collect()
     }
 
     #[test]
     fn a_stretch_counts_only_once_all_before_it_is_held() {
         let mut progress = LogProgress::default();
-        assert!(record(&mut progress, 2, 4, 4).is_empty());
+        assert!(record_interval(&mut progress, 2, 4, 4).is_empty());
         assert!(progress.has_gap());
         let interval = Interval { after: 2, to: 4 };
         assert_eq!(
@@ -297,15 +299,15 @@ mod tests {
                 complete_at: 4
             }]
         );
-        assert_eq!(record(&mut progress, 0, 2, 2), [1, 2, 3, 4]);
-        assert_eq!(progress.confirmed(), 4);
+        assert_eq!(record_interval(&mut progress, 0, 2, 2), [1, 2, 3, 4]);
+        assert_eq!(progress.confirmed_version(), 4);
         assert!(!progress.has_gap());
     }
 
     #[test]
     fn the_last_version_there_is_can_be_claimed() {
         let mut progress = LogProgress::default();
-        let claimed = progress.record(
+        let claimed = progress.record_interval(
             Interval {
                 after: 0,
                 to: u64::MAX,
@@ -315,16 +317,16 @@ mod tests {
             |_, new| new,
         );
         assert_eq!(claimed, [(3, "a"), (u64::MAX, "b")]);
-        assert!(progress.take_pending().is_empty());
+        assert!(progress.take_pending_rows().is_empty());
     }
 
     #[test]
     fn a_stretch_that_rows_have_left_counts_only_once_they_are_held() {
         let mut progress = LogProgress::default();
-        assert!(record(&mut progress, 0, 2, 5).is_empty());
-        assert_eq!(progress.confirmed(), 0);
-        assert!(record(&mut progress, 2, 4, 4).is_empty());
-        assert_eq!(record(&mut progress, 4, 5, 5), [1, 2, 3, 4, 5]);
+        assert!(record_interval(&mut progress, 0, 2, 5).is_empty());
+        assert_eq!(progress.confirmed_version(), 0);
+        assert!(record_interval(&mut progress, 2, 4, 4).is_empty());
+        assert_eq!(record_interval(&mut progress, 4, 5, 5), [1, 2, 3, 4, 5]);
     }
 
     #[test]
@@ -335,17 +337,17 @@ mod tests {
             complete_at,
         };
         // Four may wait, and do: (0, 2] for what is compacted up to 4, and two pushes.
-        assert!(record(&mut progress, 0, 2, 4).is_empty());
-        assert!(record(&mut progress, 6, 7, 7).is_empty());
-        assert!(record(&mut progress, 8, 9, 9).is_empty());
+        assert!(record_interval(&mut progress, 0, 2, 4).is_empty());
+        assert!(record_interval(&mut progress, 6, 7, 7).is_empty());
+        assert!(record_interval(&mut progress, 8, 9, 9).is_empty());
         assert_eq!(progress.make_room(range(9, 10, 10), &[10], 4), Vec::<u64>::new());
         assert!(!progress.has_room(range(9, 10, 10), &[10], 4));
         // Known versions need no room; new ones take that of the last.
         assert!(progress.has_room(range(0, 2, 4), &[1, 2], 4));
         assert_eq!(progress.make_room(range(2, 4, 4), &[3], 4), [9]);
         assert_eq!(progress.make_room(range(2, 4, 4), &[3, 4], 4), [7]);
-        assert_eq!(record(&mut progress, 2, 4, 4), [1, 2, 3, 4]);
-        assert!(progress.received_ranges(8).is_empty() && !progress.has_pending());
+        assert_eq!(record_interval(&mut progress, 2, 4, 4), [1, 2, 3, 4]);
+        assert!(progress.received_ranges(8).is_empty() && !progress.has_pending_rows());
     }
 
     #[test]
@@ -363,22 +365,22 @@ mod tests {
     #[test]
     fn a_claim_taken_back_gives_up_what_was_received_beyond() {
         let mut progress = LogProgress::default();
-        assert_eq!(record(&mut progress, 0, 4, 4), [1, 2, 3, 4]);
-        assert!(record(&mut progress, 6, 9, 9).is_empty());
-        assert_eq!(progress.lower_confirmed(7), [8, 9]);
-        assert_eq!((progress.confirmed(), progress.pending_rows()), (4, 1));
-        assert_eq!(progress.lower_confirmed(2), [7]);
-        assert_eq!((progress.confirmed(), progress.has_gap()), (2, false));
+        assert_eq!(record_interval(&mut progress, 0, 4, 4), [1, 2, 3, 4]);
+        assert!(record_interval(&mut progress, 6, 9, 9).is_empty());
+        assert_eq!(progress.lower_confirmed_version(7), [8, 9]);
+        assert_eq!((progress.confirmed_version(), progress.pending_rows()), (4, 1));
+        assert_eq!(progress.lower_confirmed_version(2), [7]);
+        assert_eq!((progress.confirmed_version(), progress.has_gap()), (2, false));
         // Once what is missing has come, so has what lay beyond it: not before.
-        assert_eq!(record(&mut progress, 2, 6, 6), [3, 4, 5, 6]);
-        assert_eq!(progress.confirmed(), 6);
+        assert_eq!(record_interval(&mut progress, 2, 6, 6), [3, 4, 5, 6]);
+        assert_eq!(progress.confirmed_version(), 6);
     }
 
     #[test]
     fn a_second_send_with_a_lesser_condition_frees_the_stretch() {
         let mut progress = LogProgress::default();
-        assert!(record(&mut progress, 0, 3, 9).is_empty());
-        assert_eq!(record(&mut progress, 0, 3, 3), [1, 2, 3]);
+        assert!(record_interval(&mut progress, 0, 3, 9).is_empty());
+        assert_eq!(record_interval(&mut progress, 0, 3, 3), [1, 2, 3]);
     }
 
     #[test]
@@ -399,13 +401,14 @@ mod tests {
             };
             assert!(progress.make_room(range, &[to], usize::MAX).is_empty());
             assert!(progress.has_room(range, &[to], usize::MAX), "frame {frame}");
-            let claimed = progress.record(range.interval, range.complete_at, [(to, to)], |_, new| new);
+            let claimed =
+                progress.record_interval(range.interval, range.complete_at, [(to, to)], |_, new| new);
             let is_last = frame + 1 == frames;
             assert_eq!(claimed.len() as u64, if is_last { frames } else { 0 });
             let told = progress.received_ranges(16);
             assert!(is_last || told.last().is_some_and(|last| last.interval.to == to));
         }
-        assert_eq!(progress.confirmed(), frames * 50);
+        assert_eq!(progress.confirmed_version(), frames * 50);
     }
 
     proptest! {
@@ -417,12 +420,12 @@ mod tests {
         ) {
             let mut progress = LogProgress::default();
             for (after, len, later) in sends {
-                record(&mut progress, after, after + len, after + len + later);
+                record_interval(&mut progress, after, after + len, after + len + later);
             }
             let told = progress.received_ranges(usize::MAX);
             for piece in &told {
                 let mut covered = piece.interval.after;
-                for segment in progress.segments.iter().filter(|s| s.interval.to > piece.interval.after) {
+                for segment in progress.received_segments.iter().filter(|s| s.interval.to > piece.interval.after) {
                     if segment.interval.after == covered && covered < piece.interval.to {
                         prop_assert!(segment.complete_at <= piece.complete_at);
                         covered = segment.interval.to;
@@ -434,9 +437,9 @@ mod tests {
                 let breaks = pieces.windows(2).position(|pair| pair[0].interval.to < pair[1].interval.after);
                 breaks.map(|at| (at + 1, pieces[at].interval.to))
             };
-            let (true_gap, told_gap) = (first_gap(&progress.segments), first_gap(&told));
+            let (true_gap, told_gap) = (first_gap(&progress.received_segments), first_gap(&told));
             prop_assert_eq!(true_gap.map(|gap| gap.1), told_gap.map(|gap| gap.1));
-            prop_assert!(told_gap.is_none_or(|(pieces, _)| pieces <= COMPLETE_AT_VALUES_MAX));
+            prop_assert!(told_gap.is_none_or(|(pieces, _)| pieces <= DISTINCT_COMPLETION_VERSIONS_MAX));
         }
 
         /// The reference keeps, for each single version, the least condition it was received under.
@@ -450,7 +453,7 @@ mod tests {
             for (after, len, later) in sends {
                 let to = after + len;
                 let complete_at = to + later.saturating_sub(6);
-                record(&mut progress, after, to, complete_at);
+                record_interval(&mut progress, after, to, complete_at);
                 for version in (after + 1..=to).filter(|version| *version > confirmed) {
                     let least = conditions.get(&version).map_or(complete_at, |old| complete_at.min(*old));
                     conditions.insert(version, least);
@@ -463,8 +466,8 @@ mod tests {
                         closed = version;
                     }
                 }
-                prop_assert_eq!(progress.confirmed(), closed);
-                confirmed = progress.confirmed();
+                prop_assert_eq!(progress.confirmed_version(), closed);
+                confirmed = progress.confirmed_version();
                 conditions.retain(|version, _| *version > confirmed);
                 let held: u64 = progress.received_ranges(usize::MAX).iter().map(|r| r.interval.to - r.interval.after).sum();
                 prop_assert_eq!(held as usize, conditions.len());

@@ -16,10 +16,10 @@ use crate::table::RowRef;
 
 /// How long a gap in a log may stay open before the missing range is requested from the owner. It is longer than reordering on
 /// one path, and shorter than a tick.
-const GAP_TIMEOUT: Duration = Duration::from_millis(3);
+const GAP_REQUEST_DELAY: Duration = Duration::from_millis(3);
 
 /// The log of a dead replica is orphaned after this long without a delta. Relays reply on every tick if they have more.
-const ORPHANED_AFTER: Duration = Duration::from_secs(1);
+const ORPHANED_LOG_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum number of merged rows per log that have no log position. This node adds further ones to its own log, even while
 /// the owner is alive.
@@ -35,20 +35,20 @@ const DIGEST_RANGES_MAX: usize = 16;
 const HOLE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The delay before a row is requested again if its window started too far in the future.
-const FUTURE_ROW_RETRY: Duration = Duration::from_secs(10);
+const FUTURE_ROW_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A merged row that has no confirmed position in a log yet, and the replica (`subject`) whose count it carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PendingRow {
     pub(crate) row: RowRef,
-    pub(crate) subject: OriginIndex,
+    pub(crate) count_owner: OriginIndex,
     /// Whether the merge raised the count. If not, the count was already known and is still covered as before.
     pub(crate) has_raised_count: bool,
 }
 
 impl PendingRow {
     /// Combines two copies of the row that were received for the same version.
-    fn join(self, newer: Self) -> Self {
+    fn merge_duplicate(self, newer: Self) -> Self {
         Self {
             has_raised_count: self.has_raised_count || newer.has_raised_count,
             ..newer
@@ -67,7 +67,7 @@ pub(crate) enum RowRejection {
 
 /// The rejected rows of one log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Hole {
+struct RejectedRowsHole {
     /// The lowest rejected version.
     version: Version,
     /// The time at which the last rejected row expires.
@@ -85,18 +85,18 @@ pub(crate) struct ReplicaLog {
     /// The confirmed version, and the ranges received above it. The local log uses `local_version` instead.
     progress: LogProgress<PendingRow>,
     /// The newest version of the local log; unused for other logs.
-    local_version: Version,
+    newest_local_version: Version,
     /// The confirmed version as of the last tick. The log of a live owner is relayed only up to this version.
-    confirmed_at_tick: Version,
+    last_tick_confirmed_version: Version,
     /// The lowest version with a live row, updated on each tick and by new deltas.
-    first_live_version: Option<Version>,
-    hole: Option<Hole>,
+    first_live_row_version: Option<Version>,
+    hole: Option<RejectedRowsHole>,
     /// Rows whose count rose without a log position that covers the increase.
     unlogged_rows: Vec<PendingRow>,
     /// The arrival time of the last delta of this log, from any sender.
     last_delta_at: Duration,
     /// The time at which to request the missing range before a received one from the owner.
-    gap_deadline: Option<Duration>,
+    gap_request_at: Option<Duration>,
 }
 
 impl ReplicaLog {
@@ -105,36 +105,36 @@ impl ReplicaLog {
             owner,
             entries: VersionLog::default(),
             progress: LogProgress::default(),
-            local_version: 0,
-            confirmed_at_tick: 0,
-            first_live_version: None,
+            newest_local_version: 0,
+            last_tick_confirmed_version: 0,
+            first_live_row_version: None,
             hole: None,
             unlogged_rows: Vec::new(),
             last_delta_at: Duration::ZERO,
-            gap_deadline: None,
+            gap_request_at: None,
         }
     }
 
     /// Returns the confirmed version, or the newest version if this is the local log.
-    pub(crate) fn confirmed(&self) -> Version {
+    pub(crate) fn confirmed_version(&self) -> Version {
         if self.owner == LOCAL {
-            self.local_version
+            self.newest_local_version
         } else {
-            self.progress.confirmed()
+            self.progress.confirmed_version()
         }
     }
 
     /// Returns the version up to which no row is missing: the confirmed version, capped below any hole.
-    pub(crate) fn complete_version(&self) -> Version {
-        self.cap_before_hole(self.confirmed())
+    pub(crate) fn complete_up_to_version(&self) -> Version {
+        self.cap_before_hole(self.confirmed_version())
     }
 
     /// Returns the version up to which this node may send the log, never past a hole. For a live peer's log, that is the
     /// confirmed version as of the last tick, since the owner repairs the rest. Otherwise it is the current one.
     pub(crate) fn relayable_version(&self, is_owner_live: bool) -> Version {
-        let held = self.confirmed();
+        let held = self.confirmed_version();
         let relayed = if self.owner != LOCAL && is_owner_live {
-            self.confirmed_at_tick.min(held)
+            self.last_tick_confirmed_version.min(held)
         } else {
             held
         };
@@ -145,8 +145,11 @@ impl ReplicaLog {
     /// have moved to versions above the hole.
     pub(crate) fn confirmable_version(&self, is_owner_live: bool) -> Version {
         let relayed = self.relayable_version(is_owner_live);
-        let is_whole =
-            self.hole.is_none() || self.entries.complete_at(0, relayed, self.confirmed()) <= relayed;
+        let is_whole = self.hole.is_none()
+            || self
+                .entries
+                .version_completing_range(0, relayed, self.confirmed_version())
+                <= relayed;
         if is_whole { relayed } else { 0 }
     }
 
@@ -169,10 +172,10 @@ impl ReplicaLog {
     /// Returns the sizes of the log's collections.
     pub(crate) fn sizes(&self) -> LogSizes {
         LogSizes {
-            entries: self.entries.entries_after(0).count(),
-            pending_rows: self.progress.pending_rows(),
-            ranges: self.progress.received_ranges(usize::MAX).len(),
-            unlogged_rows: self.unlogged_rows.len(),
+            entry_count: self.entries.entries_after(0).count(),
+            pending_row_count: self.progress.pending_rows(),
+            unconfirmed_range_count: self.progress.received_ranges(usize::MAX).len(),
+            unlogged_row_count: self.unlogged_rows.len(),
         }
     }
 
@@ -181,17 +184,17 @@ impl ReplicaLog {
     /// whether its owner counted or adopted that row.
     pub(crate) fn digest_entry(&self, owner: &Origin) -> Option<DigestEntry> {
         let is_listed = if self.owner == LOCAL {
-            self.local_version > 0
+            self.newest_local_version > 0
         } else {
             let matters = owner.is_live() || self.has_live_rows() || self.hole.is_some();
-            self.progress.confirmed() > 0 && matters || !self.progress.received_ranges(1).is_empty()
+            self.progress.confirmed_version() > 0 && matters || !self.progress.received_ranges(1).is_empty()
         };
         is_listed.then(|| self.to_digest_entry(owner))
     }
 
     /// Returns whether the confirmed part of the log has a live row.
     pub(crate) fn has_live_rows(&self) -> bool {
-        self.first_live_version.is_some()
+        self.first_live_row_version.is_some()
     }
 
     /// Returns the arrival time of the last delta of this log, from any sender.
@@ -200,31 +203,31 @@ impl ReplicaLog {
     }
 
     /// Returns the number of versions up to `to` that were received, confirmed or not.
-    pub(crate) fn count_received(&self, to: Version) -> Version {
-        self.progress.count_received(to)
+    pub(crate) fn count_received_versions(&self, to: Version) -> Version {
+        self.progress.count_received_versions(to)
     }
 
-    /// Advances `first_live_version` to the first live row, skipping at most `budget` entries. Skipped rows never become live again, so
+    /// Advances `first_live_row_version` to the first live row, skipping at most `budget` entries. Skipped rows never become live again, so
     /// each entry is skipped only once.
-    fn find_first_row(&mut self, rows: &RowStore, budget: &mut usize) {
-        let Some(from) = self.first_live_version else {
+    fn advance_to_live_row(&mut self, rows: &RowStore, budget: &mut usize) {
+        let Some(from) = self.first_live_row_version else {
             return;
         };
         for entry in self.entries.entries_after(from.saturating_sub(1)) {
             if *budget == 0 || rows.by_entry(entry).is_some() {
-                self.first_live_version = Some(entry.version());
+                self.first_live_row_version = Some(entry.version());
                 return;
             }
             *budget -= 1;
         }
-        self.first_live_version = None;
+        self.first_live_row_version = None;
     }
 
     /// Returns the digest entry of the log, even if it has no live row.
     pub(crate) fn to_digest_entry(&self, owner: &Origin) -> DigestEntry {
         DigestEntry {
             log: owner.id().clone(),
-            confirmed: self.confirmed(),
+            confirmed: self.confirmed_version(),
             received: self.progress.received_ranges(DIGEST_RANGES_MAX),
         }
     }
@@ -240,27 +243,29 @@ impl ReplicaLog {
     }
 
     /// Returns the version up to which a receiver must hold the log for the range `(after, to]` to be complete.
-    pub(crate) fn complete_at(&self, after: Version, to: Version) -> Version {
-        self.entries.complete_at(after, to, self.complete_version())
+    pub(crate) fn version_completing_range(&self, after: Version, to: Version) -> Version {
+        self.entries
+            .version_completing_range(after, to, self.complete_up_to_version())
     }
 
     /// Returns whether the last version of `interval` has not been received.
-    pub(crate) fn lacks_end_of(&self, interval: Interval) -> bool {
-        self.count_received(interval.to) == self.count_received(interval.to.saturating_sub(1))
+    pub(crate) fn lacks_interval_end(&self, interval: Interval) -> bool {
+        self.count_received_versions(interval.to)
+            == self.count_received_versions(interval.to.saturating_sub(1))
     }
 
     /// Appends the count of `subject` in `row` to the local log, and returns its version.
     pub(crate) fn append(&mut self, row: RowRef, subject: OriginIndex) -> Version {
-        self.local_version += 1;
+        self.newest_local_version += 1;
         self.entries
-            .insert(LogEntry::new(self.local_version, row, subject));
-        self.local_version
+            .insert(LogEntry::new(self.newest_local_version, row, subject));
+        self.newest_local_version
     }
 
     /// Discards higher received ranges until the range of `delta` fits, given a table of `capacity` rows. Returns whether it
     /// fits, and the discarded rows that had raised a count.
     pub(crate) fn make_room(&mut self, delta: &Delta, capacity: u32) -> (bool, Vec<PendingRow>) {
-        let pending_max = pending_max(capacity as usize);
+        let pending_max = pending_rows_max(capacity as usize);
         let versions: Vec<_> = delta.rows.iter().map(|row| row.version).collect();
         let range = ReceivedInterval {
             interval: delta.interval,
@@ -284,19 +289,23 @@ impl ReplicaLog {
         if interval.to - interval.after != delta.rows.len() as u64 {
             self.entries.record_moved_rows(delta.complete_at);
         }
-        let claimed = self
-            .progress
-            .record(interval, delta.complete_at, pending, PendingRow::join);
+        let claimed =
+            self.progress
+                .record_interval(interval, delta.complete_at, pending, PendingRow::merge_duplicate);
         for (version, claimed) in claimed {
-            let PendingRow { row, subject, .. } = claimed;
+            let PendingRow {
+                row,
+                count_owner: subject,
+                ..
+            } = claimed;
             // The row may have been evicted or have expired while it waited.
             if let Some(peer) = rows.get_mut(row).and_then(|state| state.peer_mut(subject)) {
                 if subject == self.owner {
                     peer.raise_version(version);
                 }
                 self.entries.insert(LogEntry::new(version, row, subject));
-                self.first_live_version = Some(
-                    self.first_live_version
+                self.first_live_row_version = Some(
+                    self.first_live_row_version
                         .map_or(version, |first| first.min(version)),
                 );
             }
@@ -308,17 +317,17 @@ impl ReplicaLog {
         if !self.entries.wants_compaction() {
             return;
         }
-        let (top, owner) = (self.confirmed(), self.owner);
+        let (top, owner) = (self.confirmed_version(), self.owner);
         self.entries.compact(top, |entry| {
             let Some((_, state)) = rows.by_entry(*entry) else {
                 return false;
             };
-            match (entry.subject() == owner, owner == LOCAL) {
+            match (entry.count_owner() == owner, owner == LOCAL) {
                 (true, true) => state.local_version() == entry.version(),
                 (true, false) => state
                     .peer(owner)
                     .is_some_and(|peer| peer.version() == entry.version()),
-                (false, _) => state.peer(entry.subject()).is_some(),
+                (false, _) => state.peer(entry.count_owner()).is_some(),
             }
         });
     }
@@ -332,33 +341,33 @@ impl ReplicaLog {
 
     /// Removes and returns the merged rows that the confirmed part of the log does not cover. Once the owner is dead, no node
     /// relays them in this log.
-    pub(crate) fn take_unclaimed_rows(&mut self, rows: &RowStore) -> Vec<PendingRow> {
-        let received = self.progress.take_pending().into_iter();
+    pub(crate) fn take_unconfirmed_rows(&mut self, rows: &RowStore) -> Vec<PendingRow> {
+        let received = self.progress.take_pending_rows().into_iter();
         let mut orphans: Vec<_> = received.filter(|pending| pending.has_raised_count).collect();
         orphans.append(&mut self.unlogged_rows);
         // Entries above a claim that was retracted to a hole are not relayed either.
-        let unclaimed = self.entries.take_entries_after(self.progress.confirmed());
+        let unclaimed = self.entries.take_entries_after(self.progress.confirmed_version());
         orphans.extend(unclaimed.filter_map(|entry| {
             let (row, _) = rows.by_entry(entry)?;
             Some(PendingRow {
                 row,
-                subject: entry.subject(),
+                count_owner: entry.count_owner(),
                 has_raised_count: true,
             })
         }));
         orphans
     }
 
-    /// Returns whether the log has unclaimed rows and has received no delta for [`ORPHANED_AFTER`].
+    /// Returns whether the log has unclaimed rows and has received no delta for [`ORPHANED_LOG_TIMEOUT`].
     pub(crate) fn is_orphaned(&self, now: Duration) -> bool {
         let holds_unclaimed = || {
             self.entries
-                .entries_after(self.progress.confirmed())
+                .entries_after(self.progress.confirmed_version())
                 .next()
                 .is_some()
         };
-        let waits = self.progress.has_pending() || !self.unlogged_rows.is_empty() || holds_unclaimed();
-        waits && self.last_delta_at + ORPHANED_AFTER <= now
+        let waits = self.progress.has_pending_rows() || !self.unlogged_rows.is_empty() || holds_unclaimed();
+        waits && self.last_delta_at + ORPHANED_LOG_TIMEOUT <= now
     }
 
     /// Records a hole for the rejected row at `version`, which expires at `until`.
@@ -370,10 +379,10 @@ impl ReplicaLog {
         wall: UnixMillis,
     ) {
         let retry_at = match reason {
-            RowRejection::FutureWindow => wall.plus(FUTURE_ROW_RETRY),
+            RowRejection::FutureWindow => wall.plus(FUTURE_ROW_RETRY_DELAY),
             RowRejection::TableFull => wall,
         };
-        let hole = self.hole.get_or_insert(Hole {
+        let hole = self.hole.get_or_insert(RejectedRowsHole {
             version,
             expires_at: until,
             retry_at,
@@ -387,13 +396,13 @@ impl ReplicaLog {
 /// The sizes of the collections of one log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogSizes {
-    pub(crate) entries: usize,
+    pub(crate) entry_count: usize,
     /// The number of pending rows above the confirmed version.
-    pub(crate) pending_rows: usize,
+    pub(crate) pending_row_count: usize,
     /// The number of received ranges above the confirmed version.
-    pub(crate) ranges: usize,
+    pub(crate) unconfirmed_range_count: usize,
     /// The number of rows without a log position.
-    pub(crate) unlogged_rows: usize,
+    pub(crate) unlogged_row_count: usize,
 }
 
 /// The logs of all replicas, by the index of their owner.
@@ -403,7 +412,7 @@ pub(crate) struct ReplicaLogs {
     /// The empty log that is returned for unknown replicas.
     empty_log: ReplicaLog,
     /// The earliest deadline for requesting a missing range.
-    next_gap_deadline: Option<Duration>,
+    next_gap_request_at: Option<Duration>,
     /// The last time that a claim was retracted to request rejected rows again.
     holes_retried_at: Duration,
 }
@@ -413,7 +422,7 @@ impl ReplicaLogs {
         Self {
             logs: vec![ReplicaLog::new(LOCAL)],
             empty_log: ReplicaLog::new(OriginIndex(u16::MAX)),
-            next_gap_deadline: None,
+            next_gap_request_at: None,
             holes_retried_at: Duration::ZERO,
         }
     }
@@ -440,40 +449,40 @@ impl ReplicaLogs {
     }
 
     /// Records the arrival of a delta of `owner`'s log. Schedules a request for any gap if `can_request` is true.
-    pub(crate) fn watch_gap(&mut self, owner: OriginIndex, can_request: bool, now: Duration) {
+    pub(crate) fn schedule_gap_request(&mut self, owner: OriginIndex, can_request: bool, now: Duration) {
         let log = self.get_mut(owner);
         log.last_delta_at = now;
         if !log.progress.has_gap() {
-            log.gap_deadline = None;
-        } else if can_request && log.gap_deadline.is_none() {
-            let at = now + GAP_TIMEOUT;
-            log.gap_deadline = Some(at);
-            self.next_gap_deadline = Some(self.next_gap_deadline.map_or(at, |next| next.min(at)));
+            log.gap_request_at = None;
+        } else if can_request && log.gap_request_at.is_none() {
+            let at = now + GAP_REQUEST_DELAY;
+            log.gap_request_at = Some(at);
+            self.next_gap_request_at = Some(self.next_gap_request_at.map_or(at, |next| next.min(at)));
         }
     }
 
     /// Cancels the pending gap request to `owner`, which has died.
-    pub(crate) fn handle_death(&mut self, owner: OriginIndex) {
-        self.get_mut(owner).gap_deadline = None;
+    pub(crate) fn handle_replica_death(&mut self, owner: OriginIndex) {
+        self.get_mut(owner).gap_request_at = None;
     }
 
     /// Returns when [`ReplicaLogs::take_overdue_gaps`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        self.next_gap_deadline
+        self.next_gap_request_at
     }
 
     /// Returns the `live` owners whose gap deadline has passed, and clears those deadlines.
     pub(crate) fn take_overdue_gaps(&mut self, live: &[OriginIndex], now: Duration) -> Vec<OriginIndex> {
-        if self.next_gap_deadline.is_none_or(|at| at > now) {
+        if self.next_gap_request_at.is_none_or(|at| at > now) {
             return Vec::new();
         }
-        let is_old = |owner: &OriginIndex| self.get(*owner).gap_deadline.is_some_and(|at| at <= now);
+        let is_old = |owner: &OriginIndex| self.get(*owner).gap_request_at.is_some_and(|at| at <= now);
         let old: Vec<_> = live.iter().copied().filter(is_old).collect();
         for owner in &old {
-            self.get_mut(*owner).gap_deadline = None;
+            self.get_mut(*owner).gap_request_at = None;
         }
-        let deadlines = live.iter().filter_map(|owner| self.get(*owner).gap_deadline);
-        self.next_gap_deadline = deadlines.min();
+        let deadlines = live.iter().filter_map(|owner| self.get(*owner).gap_request_at);
+        self.next_gap_request_at = deadlines.min();
         old
     }
 
@@ -482,8 +491,8 @@ impl ReplicaLogs {
         let mut budget = SCANNED_ENTRIES_MAX;
         for owner in owners {
             let log = self.get_mut(*owner);
-            log.confirmed_at_tick = log.progress.confirmed();
-            log.find_first_row(rows, &mut budget);
+            log.last_tick_confirmed_version = log.progress.confirmed_version();
+            log.advance_to_live_row(rows, &mut budget);
         }
     }
 
@@ -504,7 +513,9 @@ impl ReplicaLogs {
                 log.hole = None;
             } else if may_retract && hole.retry_at <= now.wall {
                 log.hole = None;
-                let waited = log.progress.lower_confirmed(hole.version.saturating_sub(1));
+                let waited = log
+                    .progress
+                    .lower_confirmed_version(hole.version.saturating_sub(1));
                 let orphans = waited.into_iter().filter(|pending| pending.has_raised_count);
                 dropped.extend(orphans.map(|pending| (*owner, pending)));
                 self.holes_retried_at = now.monotonic;
@@ -516,7 +527,7 @@ impl ReplicaLogs {
 
 /// Returns the maximum number of pending rows per log. It equals the maximum log length for a table of `capacity` rows, because
 /// a compacted range can only be confirmed as a whole.
-fn pending_max(capacity: usize) -> usize {
+fn pending_rows_max(capacity: usize) -> usize {
     2 * (capacity + COMPACT_ENTRIES_MIN)
 }
 
@@ -539,8 +550,15 @@ mod tests {
         };
         let mut log = ReplicaLog::new(OriginIndex(1));
         log.record_delta(&delta, Vec::new(), &mut RowStore::default());
-        log.progress
-            .record(Interval { after: 1, to: 2 }, 2, Vec::new(), PendingRow::join);
-        assert_eq!((log.confirmed(), log.complete_at(0, 1)), (2, 2));
+        log.progress.record_interval(
+            Interval { after: 1, to: 2 },
+            2,
+            Vec::new(),
+            PendingRow::merge_duplicate,
+        );
+        assert_eq!(
+            (log.confirmed_version(), log.version_completing_range(0, 1)),
+            (2, 2)
+        );
     }
 }

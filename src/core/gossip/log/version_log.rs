@@ -18,19 +18,19 @@ pub(crate) struct LogEntry {
 /// A log entry without its version. It is compact because a node stores one for every row of every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PackedRow {
-    slot: u32,
+    table_slot: u32,
     /// The low bits of the row's epoch.
-    epoch: u16,
-    subject: OriginIndex,
+    slot_epoch: u16,
+    count_owner: OriginIndex,
 }
 
 impl LogEntry {
     /// Creates an entry for the count of `subject` in `row`. The subject is the log's owner, or a dead replica it adopted.
     pub(crate) fn new(version: Version, row: RowRef, subject: OriginIndex) -> Self {
         let packed = PackedRow {
-            slot: row.slot,
-            epoch: low_epoch(row),
-            subject,
+            table_slot: row.slot,
+            slot_epoch: epoch_low_bits(row),
+            count_owner: subject,
         };
         Self { version, row: packed }
     }
@@ -40,26 +40,26 @@ impl LogEntry {
     }
 
     /// The row's slot in the counter table.
-    pub(crate) fn slot(self) -> u32 {
-        self.row.slot
+    pub(crate) fn table_slot(self) -> u32 {
+        self.row.table_slot
     }
 
-    pub(crate) fn subject(self) -> OriginIndex {
-        self.row.subject
+    pub(crate) fn count_owner(self) -> OriginIndex {
+        self.row.count_owner
     }
 
     /// Returns whether the entry refers to `row`, and not to another row that uses the same slot.
     pub(crate) fn refers_to(self, row: RowRef) -> bool {
-        self.row.slot == row.slot && self.row.epoch == low_epoch(row)
+        self.row.table_slot == row.slot && self.row.slot_epoch == epoch_low_bits(row)
     }
 
-    pub(super) fn identity(self) -> (Version, u32, OriginIndex) {
-        (self.version, self.row.slot, self.row.subject)
+    pub(super) fn dedup_key(self) -> (Version, u32, OriginIndex) {
+        (self.version, self.row.table_slot, self.row.count_owner)
     }
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "the low bits")]
-fn low_epoch(row: RowRef) -> u16 {
+fn epoch_low_bits(row: RowRef) -> u16 {
     row.epoch as u16
 }
 
@@ -67,13 +67,13 @@ fn low_epoch(row: RowRef) -> u16 {
 ///
 /// A row that is released again gets a new version. Its old entry remains until the next compaction, so that a repair of the
 /// old range still carries the row. After a compaction, a range is complete only together with all versions up to
-/// [`VersionLog::complete_at`].
+/// [`VersionLog::version_completing_range`].
 #[derive(Debug, Default)]
 pub(crate) struct VersionLog {
     entries: LogEntries,
     compacted_version: Version,
     rows_moved_up_to: Version,
-    compact_threshold: usize,
+    compaction_threshold_entries: usize,
 }
 
 /// A log this short is not worth compacting.
@@ -105,7 +105,7 @@ impl VersionLog {
 
     /// Returns the version up to which a receiver must hold the log for the range `(after, to]` to be complete. This node holds
     /// the log up to `held`.
-    pub(crate) fn complete_at(&self, after: Version, to: Version, held: Version) -> Version {
+    pub(crate) fn version_completing_range(&self, after: Version, to: Version, held: Version) -> Version {
         let left_behind = self.compacted_version.max(self.rows_moved_up_to.min(held));
         if after < left_behind {
             to.max(left_behind)
@@ -122,13 +122,13 @@ impl VersionLog {
 
     /// Returns whether the log has grown enough for [`VersionLog::compact`] to be worthwhile.
     pub(crate) fn wants_compaction(&self) -> bool {
-        self.entries.len() >= self.compact_threshold.max(COMPACT_ENTRIES_MIN)
+        self.entries.len() >= self.compaction_threshold_entries.max(COMPACT_ENTRIES_MIN)
     }
 
     /// Removes the entries for which `is_current` returns false. `newest` is the highest version held.
     pub(crate) fn compact(&mut self, newest: Version, is_current: impl Fn(&LogEntry) -> bool) {
         self.entries.retain(is_current);
         self.compacted_version = newest;
-        self.compact_threshold = self.entries.len() * 2;
+        self.compaction_threshold_entries = self.entries.len() * 2;
     }
 }

@@ -7,7 +7,7 @@ use weir_rules::KeyHash;
 use crate::gossip::send::pacer::Pacer;
 
 /// Clusters up to this size never batch: a push costs them few datagrams.
-pub(crate) const UNBATCHED_NODES_MAX: u64 = 5;
+pub(crate) const UNBATCHED_CLUSTER_SIZE_MAX: u64 = 5;
 
 /// A node is loaded when more than ten clients per second cause a push, after a burst of 16. Below that rate, the
 /// tick would send as many datagrams.
@@ -19,27 +19,27 @@ const LOAD_COOLDOWN: Duration = Duration::from_secs(1);
 /// Detects when so many clients cause urgent pushes that batching them is cheaper.
 pub(crate) struct PushLoad {
     pacer: Pacer,
-    last_client: Option<KeyHash>,
-    loaded_until: Duration,
+    last_pushed_key: Option<KeyHash>,
+    high_load_until: Duration,
 }
 
 impl PushLoad {
     pub(crate) fn new() -> Self {
         Self {
             pacer: Pacer::new(PUSH_INTERVAL, PUSH_BURST),
-            last_client: None,
-            loaded_until: Duration::ZERO,
+            last_pushed_key: None,
+            high_load_until: Duration::ZERO,
         }
     }
 
     /// Records an urgent change for `client`. A single client causes no load, so it sees an exact countdown at any rate.
     pub(crate) fn record_urgent_push(&mut self, client: KeyHash, now: Duration) {
-        if self.last_client.replace(client) != Some(client) && !self.pacer.try_acquire(now) {
-            self.loaded_until = now + LOAD_COOLDOWN;
+        if self.last_pushed_key.replace(client) != Some(client) && !self.pacer.try_acquire(now) {
+            self.high_load_until = now + LOAD_COOLDOWN;
         }
     }
 
-    pub(crate) fn is_loaded(&self, now: Duration) -> bool {
-        now < self.loaded_until
+    pub(crate) fn is_high(&self, now: Duration) -> bool {
+        now < self.high_load_until
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use weir_rules::{RuleId, SendThresholds, SyncMode, UnixMillis};
+use weir_rules::{GossipSendThresholds, RuleId, SyncMode, UnixMillis};
 
 use super::urgency::{PushUrgency, RowChange};
 use crate::gossip::config::ReplicationConfig;
@@ -13,17 +13,17 @@ use crate::gossip::send::pacer::Pacer;
 use crate::table::{RowRef, RowView};
 
 /// Small counts of windows of at least this length are deferred instead of held back, because operators look them up.
-pub(crate) const LONG_WINDOW: Duration = Duration::from_secs(3600);
+pub(crate) const LONG_WINDOW_THRESHOLD: Duration = Duration::from_secs(3600);
 /// The delay before a small count of a long window is pushed. With repair, it reaches all nodes within ten seconds.
-const SMALL_COUNT_DELAY: Duration = Duration::from_secs(5);
+const SMALL_COUNT_PUSH_DELAY: Duration = Duration::from_secs(5);
 
 /// The inputs, other than the row itself, that determine the urgency of a change.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PushContext {
+pub(crate) struct PushUrgencyInputs {
     /// All known hits that currently count against the row's limit.
     pub(crate) total_hits: u64,
     /// How many replicas share the limit.
-    pub(crate) replicas: u32,
+    pub(crate) replica_count: u32,
     /// Whether any peer is live.
     pub(crate) has_peers: bool,
     /// Whether this replica has granted tokens of the row to a peer.
@@ -32,7 +32,7 @@ pub(crate) struct PushContext {
 
 /// The rows that wait for a push: urgent rows, rows for the next tick, and adopted rows.
 pub(crate) struct PushQueue {
-    thresholds: SendThresholds,
+    thresholds: GossipSendThresholds,
     /// Whether this node is shutting down, so that no row is held back.
     is_leaving: bool,
     urgent_rows: Vec<RowRef>,
@@ -40,7 +40,7 @@ pub(crate) struct PushQueue {
     /// Small counts of long windows, with the time to send each.
     deferred_rows: VecDeque<(Duration, RowRef)>,
     /// Counts of dead replicas that no other node relays.
-    adopted_rows: Vec<PendingRow>,
+    inherited_rows: Vec<PendingRow>,
     coalesce_interval: Duration,
     pacer: Pacer,
 }
@@ -53,14 +53,14 @@ impl PushQueue {
             urgent_rows: Vec::new(),
             dirty_rows: Vec::new(),
             deferred_rows: VecDeque::new(),
-            adopted_rows: Vec::new(),
+            inherited_rows: Vec::new(),
             coalesce_interval: config.coalesce,
             pacer: Pacer::new(config.coalesce, config.bursts),
         }
     }
 
     /// Returns how soon the unsent hits of `row` must be pushed.
-    pub(crate) fn urgency(&self, row: &RowView, context: PushContext, wall: UnixMillis) -> PushUrgency {
+    pub(crate) fn urgency(&self, row: &RowView, context: PushUrgencyInputs, wall: UnixMillis) -> PushUrgency {
         let has_peers = context.has_peers;
         let Some(limit) = row.limit else {
             // Peers keep using the old counts until they receive a reset.
@@ -77,7 +77,7 @@ impl PushQueue {
             local_count: Some(row.own),
             used_hits: context.total_hits,
             limit,
-            replicas: context.replicas,
+            replica_count: context.replica_count,
         };
         let urgency = change.urgency(self.thresholds);
         if self.is_leaving {
@@ -87,7 +87,7 @@ impl PushQueue {
             PushUrgency::NextTick
         } else if row.bounded && context.has_granted_tokens {
             PushUrgency::NextTick
-        } else if urgency == PushUrgency::HeldBack || !is_over && !row.bounded && has_peers {
+        } else if urgency == PushUrgency::WhenSignificant || !is_over && !row.bounded && has_peers {
             // A held row is discarded when its window ends (docs/internals/adr/0005). No peer decides by a bounded row.
             urgency
         } else {
@@ -113,10 +113,10 @@ impl PushQueue {
         queue.push(row);
     }
 
-    /// Schedules a held-back row to be sent after [`SMALL_COUNT_DELAY`], with all hits that it gets until then.
+    /// Schedules a held-back row to be sent after [`SMALL_COUNT_PUSH_DELAY`], with all hits that it gets until then.
     pub(crate) fn defer(&mut self, row: RowRef, now: Duration, rows: &mut RowStore) {
         if rows.get_mut(row).is_some_and(|state| state.set_deferred(true)) {
-            self.deferred_rows.push_back((now + SMALL_COUNT_DELAY, row));
+            self.deferred_rows.push_back((now + SMALL_COUNT_PUSH_DELAY, row));
         }
     }
 
@@ -130,17 +130,17 @@ impl PushQueue {
     }
 
     /// Adds counts that no other node relays to the next push.
-    pub(crate) fn adopt(&mut self, rows: impl IntoIterator<Item = PendingRow>) {
-        self.adopted_rows.extend(rows);
+    pub(crate) fn enqueue_inherited_rows(&mut self, rows: impl IntoIterator<Item = PendingRow>) {
+        self.inherited_rows.extend(rows);
     }
 
     /// Stops holding back rows, because this node is shutting down.
-    pub(crate) fn handle_leave(&mut self) {
+    pub(crate) fn handle_local_leave(&mut self) {
         self.is_leaving = true;
     }
 
     /// Sets the interval between urgent pushes to `factor` times the configured one, for large clusters.
-    pub(crate) fn scale_interval(&mut self, factor: u32) {
+    pub(crate) fn scale_coalesce_interval(&mut self, factor: u32) {
         self.pacer.set_interval(self.coalesce_interval * factor);
     }
 
@@ -151,7 +151,7 @@ impl PushQueue {
     }
 
     /// Removes and returns the urgent and the dirty rows, regardless of the pacer.
-    pub(crate) fn take_all(&mut self) -> (Vec<RowRef>, Vec<RowRef>) {
+    pub(crate) fn take_urgent_and_dirty(&mut self) -> (Vec<RowRef>, Vec<RowRef>) {
         (
             std::mem::take(&mut self.urgent_rows),
             std::mem::take(&mut self.dirty_rows),
@@ -159,8 +159,8 @@ impl PushQueue {
     }
 
     /// Removes and returns the adopted rows.
-    pub(crate) fn take_adopted_rows(&mut self) -> Vec<PendingRow> {
-        std::mem::take(&mut self.adopted_rows)
+    pub(crate) fn take_inherited_rows(&mut self) -> Vec<PendingRow> {
+        std::mem::take(&mut self.inherited_rows)
     }
 
     /// Returns when [`PushQueue::take_urgent_rows`] must be called.
@@ -175,19 +175,19 @@ impl PushQueue {
 
     /// Returns whether no urgent, dirty or adopted row is queued.
     pub(crate) fn is_empty(&self) -> bool {
-        self.urgent_rows.is_empty() && self.dirty_rows.is_empty() && self.adopted_rows.is_empty()
+        self.urgent_rows.is_empty() && self.dirty_rows.is_empty() && self.inherited_rows.is_empty()
     }
 
     /// Returns the number of rows that wait for a push, and of adopted rows that wait for a position in the local log.
-    pub(crate) fn sizes(&self) -> (usize, usize) {
+    pub(crate) fn queued_and_inherited_counts(&self) -> (usize, usize) {
         (
             self.urgent_rows.len() + self.dirty_rows.len(),
-            self.adopted_rows.len(),
+            self.inherited_rows.len(),
         )
     }
 
     fn needs_push(&self) -> bool {
-        !self.urgent_rows.is_empty() || !self.adopted_rows.is_empty()
+        !self.urgent_rows.is_empty() || !self.inherited_rows.is_empty()
     }
 }
 

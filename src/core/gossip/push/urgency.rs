@@ -2,7 +2,7 @@
 //!
 //! Request threads use the result to decide whether to wake the gossip thread, which uses it to queue the row.
 
-use weir_rules::SendThresholds;
+use weir_rules::GossipSendThresholds;
 
 /// How soon a changed row is pushed to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(crate) enum PushUrgency {
     /// Pushed on the next tick.
     NextTick,
     /// Not pushed until the count becomes significant.
-    HeldBack,
+    WhenSignificant,
 }
 
 /// A row with hits that peers do not know of.
@@ -26,7 +26,7 @@ pub(crate) struct RowChange {
     /// All hits that count against the limit, including the unsent ones.
     pub(crate) used_hits: u64,
     pub(crate) limit: u64,
-    pub(crate) replicas: u32,
+    pub(crate) replica_count: u32,
 }
 
 impl RowChange {
@@ -37,24 +37,24 @@ impl RowChange {
             local_count: None,
             used_hits: used.saturating_add(unsent).min(limit),
             limit,
-            replicas,
+            replica_count: replicas,
         }
     }
 
     #[inline]
-    pub(crate) fn urgency(self, significance: SendThresholds) -> PushUrgency {
+    pub(crate) fn urgency(self, significance: GossipSendThresholds) -> PushUrgency {
         let Self {
             unsent_hits: unsent,
             local_count: own,
             used_hits: used,
             limit,
-            replicas,
+            replica_count: replicas,
         } = self;
         let remaining = limit.saturating_sub(used);
         // Denied hits count under some rules. Peers that already deny the key can wait for those.
         let is_denied = used.saturating_sub(unsent) >= limit;
         if own.is_some_and(|own| significance.is_held_back(own, used, limit, replicas)) {
-            PushUrgency::HeldBack
+            PushUrgency::WhenSignificant
         } else if is_denied || !significance.is_due(unsent, remaining, replicas) {
             PushUrgency::NextTick
         } else if own.is_some() && remaining > limit / 2 {

@@ -13,21 +13,21 @@ use crate::replica::ReplicaId;
 
 /// The minimum time from meeting the first peer to being caught up: five rounds of digests. Nodes that start together have no
 /// data, and may hear from each other first.
-const DISCOVERY_TIME: Duration = Duration::from_millis(500);
+const PEER_DISCOVERY_TIME_MIN: Duration = Duration::from_millis(500);
 
 /// Catching up ends after this long without progress: the remaining data was lost with its owner, or is on an unreachable peer.
 /// This is twenty rounds of digests. At 50% packet loss, all of them fail in one start out of 10⁵.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum number of peers to catch up with. Each has most of the data, and later changes arrive anyway.
-const PEERS_MAX: usize = 8;
+const CATCH_UP_PEERS_MAX: usize = 8;
 
 /// The maximum number of out-of-order pages buffered per peer: more than a digest of 32,768 logs usually has.
 const REORDERED_PAGES_MAX: usize = 4_096;
 
 /// The log versions that a peer claimed in its first complete digest.
 #[derive(Debug, Default)]
-struct PeerClaims {
+struct PeerLogVersions {
     /// The end of the contiguous range that pages have covered; `None` before the first.
     last_covered_log: Option<ReplicaId>,
     /// The ranges of the pages that arrived out of order, keyed by their lower bound.
@@ -37,10 +37,10 @@ struct PeerClaims {
     missing_versions: BTreeMap<ReplicaId, Version>,
 }
 
-impl PeerClaims {
+impl PeerLogVersions {
     /// Adds a page of the first digest, in any order. A later digest supplies a lost page. Returns whether more logs are
     /// covered than before.
-    fn add_page(&mut self, page: &Digest) -> bool {
+    fn add_digest_page(&mut self, page: &Digest) -> bool {
         let is_covered = page.up_to.is_some() && page.up_to <= self.last_covered_log;
         if is_covered
             || page.above > self.last_covered_log && self.reordered_pages.len() >= REORDERED_PAGES_MAX
@@ -69,7 +69,7 @@ impl PeerClaims {
     }
 
     /// Lowers the claims to those in a page of a later digest. The peer cannot supply rows whose windows have ended since.
-    fn lower_claims(&mut self, page: &Digest) {
+    fn lower_to_digest_page(&mut self, page: &Digest) {
         let above = page.above.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         for (log, claimed) in self.missing_versions.range_mut((above, Bound::Unbounded)) {
             if page.up_to.as_ref().is_some_and(|up_to| log > up_to) {
@@ -84,8 +84,8 @@ impl PeerClaims {
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
     /// The time at which membership first showed a live peer.
-    first_peer_at: Option<Duration>,
-    peers: BTreeMap<ReplicaId, PeerClaims>,
+    first_peer_seen_at: Option<Duration>,
+    peers: BTreeMap<ReplicaId, PeerLogVersions>,
     /// The lowest number of missing versions so far, and the time at which it was reached.
     fewest_missing_versions: Option<Version>,
     progressed_at: Duration,
@@ -98,7 +98,7 @@ impl CatchUp {
     /// Starts catching up after a stall. The peers are already known, so the first one that replies is sufficient.
     pub(crate) fn after_stall(now: Duration) -> Self {
         Self {
-            first_peer_at: Some(now.saturating_sub(DISCOVERY_TIME)),
+            first_peer_seen_at: Some(now.saturating_sub(PEER_DISCOVERY_TIME_MIN)),
             progressed_at: now,
             ..Self::default()
         }
@@ -128,16 +128,16 @@ impl CatchUp {
         if self.is_done || digest::is_list_page(page) {
             return;
         }
-        let has_room = self.peers.len() < PEERS_MAX;
+        let has_room = self.peers.len() < CATCH_UP_PEERS_MAX;
         let claims = match self.peers.get_mut(sender) {
             Some(claims) => claims,
             None if has_room => self.peers.entry(sender.clone()).or_default(),
             None => return,
         };
         if claims.is_complete {
-            return claims.lower_claims(page);
+            return claims.lower_to_digest_page(page);
         }
-        if claims.add_page(page) {
+        if claims.add_digest_page(page) {
             self.fewest_missing_versions = None;
         }
     }
@@ -158,17 +158,19 @@ impl CatchUp {
             has_digest = true;
             lacks |= !claims.missing_versions.is_empty();
         }
-        let is_discovered = self.first_peer_at.is_some_and(|at| at + DISCOVERY_TIME <= now);
+        let is_discovered = self
+            .first_peer_seen_at
+            .is_some_and(|at| at + PEER_DISCOVERY_TIME_MIN <= now);
         self.is_done = has_digest && !lacks && is_discovered;
     }
 
     /// Restarts catching up when the first live peer appears or the last one disappears.
     pub(crate) fn handle_membership(&mut self, has_peers: bool, now: Duration) {
-        if self.is_done || has_peers == self.first_peer_at.is_some() {
+        if self.is_done || has_peers == self.first_peer_seen_at.is_some() {
             return;
         }
         *self = Self {
-            first_peer_at: has_peers.then_some(now),
+            first_peer_seen_at: has_peers.then_some(now),
             progressed_at: now,
             ..Self::default()
         };
@@ -176,7 +178,7 @@ impl CatchUp {
 
     /// Checks progress and the timeout at the start of a round of digests.
     pub(crate) fn handle_tick(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) {
-        if self.is_done || self.first_peer_at.is_none() {
+        if self.is_done || self.first_peer_seen_at.is_none() {
             return;
         }
         self.check(origins, logs, now);
@@ -194,14 +196,14 @@ impl CatchUp {
         let remaining = lacking.map(|(log, claimed)| {
             let received = origins
                 .index_of(log)
-                .map_or(0, |index| logs.get(index).count_received(*claimed));
+                .map_or(0, |index| logs.get(index).count_received_versions(*claimed));
             claimed.saturating_sub(received)
         });
         remaining.fold(0, Version::saturating_add)
     }
 
     /// Stops waiting for the claims of the dead `replica`, whose unreplicated data is lost.
-    pub(crate) fn handle_death(&mut self, replica: &ReplicaId) {
+    pub(crate) fn handle_replica_death(&mut self, replica: &ReplicaId) {
         self.peers.remove(replica);
     }
 }
@@ -218,16 +220,16 @@ mod tests {
 
     const TICK: Duration = Duration::from_millis(100);
 
-    fn replica(name: &str) -> ReplicaId {
+    fn build_replica_id(name: &str) -> ReplicaId {
         ReplicaId {
             node: name.parse().unwrap(),
             generation: Generation(1),
         }
     }
 
-    fn page(claims: &[(&str, Version)]) -> Digest {
+    fn build_digest_page(claims: &[(&str, Version)]) -> Digest {
         let entries = claims.iter().map(|(log, confirmed)| DigestEntry {
-            log: replica(log),
+            log: build_replica_id(log),
             confirmed: *confirmed,
             received: Vec::new(),
         });
@@ -238,18 +240,21 @@ mod tests {
     }
 
     /// A node that has just discovered the peers `b` and `c`.
-    struct Joiner {
+    struct JoiningNode {
         catch_up: CatchUp,
         origins: Origins,
         logs: ReplicaLogs,
         now: Duration,
     }
 
-    impl Joiner {
+    impl JoiningNode {
         fn new() -> Self {
-            let mut origins = Origins::new(replica("a"), &ReplicationConfig::default());
+            let mut origins = Origins::new(build_replica_id("a"), &ReplicationConfig::default());
             let at = SocketAddr::from(([127, 0, 0, 1], 1));
-            origins.handle_membership(&[(replica("b"), at), (replica("c"), at)], Duration::ZERO);
+            origins.handle_membership(
+                &[(build_replica_id("b"), at), (build_replica_id("c"), at)],
+                Duration::ZERO,
+            );
             let mut catch_up = CatchUp::default();
             catch_up.handle_membership(true, Duration::ZERO);
             Self {
@@ -267,9 +272,9 @@ mod tests {
             self.catch_up.is_done()
         }
 
-        fn receive(&mut self, log: &str, after: Version, to: Version) {
+        fn receive_delta(&mut self, log: &str, after: Version, to: Version) {
             let delta = Delta {
-                log: replica(log),
+                log: build_replica_id(log),
                 interval: Interval { after, to },
                 complete_at: to,
                 paused: false,
@@ -283,52 +288,62 @@ mod tests {
 
     #[test]
     fn one_that_starts_with_others_does_not_take_the_first_word_of_one_of_them_for_all() {
-        let mut joiner = Joiner::new();
-        joiner.catch_up.handle_digest(&replica("b"), &page(&[]));
+        let mut joiner = JoiningNode::new();
+        joiner
+            .catch_up
+            .handle_digest(&build_replica_id("b"), &build_digest_page(&[]));
         assert!(!joiner.tick());
-        joiner.catch_up.handle_digest(&replica("c"), &page(&[("c", 5)]));
+        joiner
+            .catch_up
+            .handle_digest(&build_replica_id("c"), &build_digest_page(&[("c", 5)]));
         assert!((0..6).all(|_| !joiner.tick()));
-        joiner.receive("c", 0, 5);
+        joiner.receive_delta("c", 0, 5);
         assert!(joiner.tick() && !joiner.catch_up.has_timed_out());
     }
 
     #[test]
     fn the_pages_of_a_digest_count_in_any_order() {
-        let mut joiner = Joiner::new();
+        let mut joiner = JoiningNode::new();
         let ranged = |above: Option<&str>, up_to: Option<&str>| Digest {
-            above: above.map(replica),
-            up_to: up_to.map(replica),
-            ..page(&[])
+            above: above.map(build_replica_id),
+            up_to: up_to.map(build_replica_id),
+            ..build_digest_page(&[])
         };
         for page in [ranged(Some("m"), None), ranged(None, Some("f"))] {
-            joiner.catch_up.handle_digest(&replica("b"), &page);
+            joiner.catch_up.handle_digest(&build_replica_id("b"), &page);
         }
         assert!((0..6).all(|_| !joiner.tick()));
         joiner
             .catch_up
-            .handle_digest(&replica("b"), &ranged(Some("f"), Some("m")));
+            .handle_digest(&build_replica_id("b"), &ranged(Some("f"), Some("m")));
         assert!(joiner.tick() && !joiner.catch_up.has_timed_out());
     }
 
     #[test]
     fn what_its_peer_claims_no_more_is_not_waited_for() {
-        let mut joiner = Joiner::new();
+        let mut joiner = JoiningNode::new();
         let claims = [("b", 1), ("dead", 9)];
-        joiner.catch_up.handle_digest(&replica("b"), &page(&claims));
-        joiner.receive("b", 0, 1);
+        joiner
+            .catch_up
+            .handle_digest(&build_replica_id("b"), &build_digest_page(&claims));
+        joiner.receive_delta("b", 0, 1);
         assert!((0..6).all(|_| !joiner.tick()));
-        assert!(joiner.catch_up.peers_ahead().eq([&replica("b")]));
+        assert!(joiner.catch_up.peers_ahead().eq([&build_replica_id("b")]));
         // The last window of the dead replica is over.
-        joiner.catch_up.handle_digest(&replica("b"), &page(&claims[..1]));
+        joiner
+            .catch_up
+            .handle_digest(&build_replica_id("b"), &build_digest_page(&claims[..1]));
         assert!(joiner.tick() && !joiner.catch_up.has_timed_out());
     }
 
     #[test]
     fn it_waits_while_something_comes_and_gives_up_on_what_does_not() {
-        let mut joiner = Joiner::new();
-        joiner.catch_up.handle_digest(&replica("b"), &page(&[("b", 101)]));
+        let mut joiner = JoiningNode::new();
+        joiner
+            .catch_up
+            .handle_digest(&build_replica_id("b"), &build_digest_page(&[("b", 101)]));
         for version in 0..100 {
-            joiner.receive("b", version, version + 1);
+            joiner.receive_delta("b", version, version + 1);
             assert!(!joiner.tick(), "{version} of 101");
         }
         let patience = PROGRESS_TIMEOUT.as_millis() / TICK.as_millis();

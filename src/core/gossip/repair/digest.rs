@@ -15,7 +15,7 @@ use crate::replica::ReplicaId;
 
 /// Received ranges shorter than this are resent instead of skipped, because an extra frame costs more than the rows of a few
 /// versions.
-const SKIPPED_VERSIONS_MIN: Version = 32;
+const SKIPPABLE_RANGE_VERSIONS_MIN: Version = 32;
 
 /// The interval between digests for nodes that hold the same versions.
 const IDLE_DIGEST_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,10 +32,10 @@ pub(crate) struct DigestWriter {
     pages_per_tick: usize,
     /// The next digest begins after the log of this replica.
     cursor: Option<ReplicaId>,
-    /// The cursor of [`DigestWriter::next_history_page`].
-    history_cursor: Option<ReplicaId>,
+    /// The cursor of [`DigestWriter::next_inactive_logs_page`].
+    inactive_logs_cursor: Option<ReplicaId>,
     /// When the last page of history was written.
-    history_sent_at: Duration,
+    inactive_page_sent_at: Duration,
     /// The pages of the last tick.
     last_pages: Vec<Digest>,
     /// The time at which the pages of a tick last changed.
@@ -48,8 +48,8 @@ impl DigestWriter {
             page_bytes: config.frame_bytes_max.saturating_sub(codec::digest_bytes(me)),
             pages_per_tick: config.digest_pages,
             cursor: None,
-            history_cursor: None,
-            history_sent_at: Duration::ZERO,
+            inactive_logs_cursor: None,
+            inactive_page_sent_at: Duration::ZERO,
             last_pages: Vec::new(),
             unchanged_since: Duration::ZERO,
         }
@@ -76,7 +76,7 @@ impl DigestWriter {
             })
         });
         let (pages, _) = self.paginate(entries, usize::MAX);
-        pages.into_iter().map(list_page).collect()
+        pages.into_iter().map(build_list_page).collect()
     }
 
     /// Returns one range page that begins with `log`.
@@ -91,7 +91,7 @@ impl DigestWriter {
             self.cursor = pages.last().and_then(|page| page.up_to.clone());
             pages
         } else {
-            self.next_active_pages(origins, logs)
+            self.next_active_log_pages(origins, logs)
         };
         if pages != self.last_pages {
             (self.last_pages, self.unchanged_since) = (pages.clone(), now);
@@ -99,9 +99,9 @@ impl DigestWriter {
         pages
     }
 
-    fn next_active_pages(&mut self, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
+    fn next_active_log_pages(&mut self, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
         let remaining = origins
-            .active()
+            .active_replicas()
             .filter(|(_, origin)| Some(origin.id()) > self.cursor.as_ref());
         let entries = remaining.filter_map(|(index, origin)| {
             if index == LOCAL || origin.is_live() {
@@ -113,37 +113,39 @@ impl DigestWriter {
         let (pages, is_truncated) = self.paginate(entries, self.pages_per_tick);
         let last = pages.iter().flatten().last().filter(|_| is_truncated);
         self.cursor = last.map(|entry| entry.log.clone());
-        pages.into_iter().map(list_page).collect()
+        pages.into_iter().map(build_list_page).collect()
     }
 
     /// Returns the next range page, if [`DigestWriter::next_pages`] omits the logs of former replicas: one per tick, or one per
     /// [`IDLE_DIGEST_INTERVAL`] while nothing changes.
-    pub(crate) fn next_history_page(
+    pub(crate) fn next_inactive_logs_page(
         &mut self,
         origins: &Origins,
         logs: &ReplicaLogs,
         now: Duration,
     ) -> Vec<Digest> {
         if origins.inactive_count() <= FORMER_REPLICAS_LISTED_MAX
-            || self.is_idle(now) && now < self.history_sent_at + IDLE_DIGEST_INTERVAL
+            || self.is_idle(now) && now < self.inactive_page_sent_at + IDLE_DIGEST_INTERVAL
         {
             return Vec::new();
         }
-        let pages = self.range_pages((origins, logs), (self.history_cursor.as_ref(), None), 1);
-        self.history_cursor = pages.last().and_then(|page| page.up_to.clone());
-        self.history_sent_at = now;
+        let pages = self.range_pages((origins, logs), (self.inactive_logs_cursor.as_ref(), None), 1);
+        self.inactive_logs_cursor = pages.last().and_then(|page| page.up_to.clone());
+        self.inactive_page_sent_at = now;
         pages
     }
 
     /// Returns whether the `digest` of a peer equals this node's last digest.
-    pub(crate) fn matches_local(&self, digest: &Digest) -> bool {
+    pub(crate) fn matches_local_digest(&self, digest: &Digest) -> bool {
         self.last_pages == std::slice::from_ref(digest)
     }
 
     /// Returns whether this tick's digest can be skipped for `peer`: it has not changed for a while, the peer has since sent an
     /// identical one, and the peer was sent one recently. Any new count on either node changes its digest and ends this.
-    pub(crate) fn is_redundant(&self, peer: &Origin, now: Duration) -> bool {
-        let agrees = peer.in_sync_at().is_some_and(|at| at > self.unchanged_since);
+    pub(crate) fn can_skip_digest(&self, peer: &Origin, now: Duration) -> bool {
+        let agrees = peer
+            .digest_matched_at()
+            .is_some_and(|at| at > self.unchanged_since);
         let was_sent = peer
             .digest_sent_at()
             .is_some_and(|at| now < at + IDLE_DIGEST_INTERVAL);
@@ -192,7 +194,7 @@ impl DigestWriter {
         let mut pages: Vec<Vec<DigestEntry>> = Vec::new();
         let mut bytes = 0;
         for entry in entries {
-            let cost = codec::entry_bytes(&entry);
+            let cost = codec::digest_entry_bytes(&entry);
             let count = pages.len();
             match pages.last_mut() {
                 Some(page) if bytes + cost <= self.page_bytes => page.push(entry),
@@ -209,7 +211,7 @@ impl DigestWriter {
 }
 
 /// Returns the list page of `entries`, which must be sorted and not empty.
-pub(crate) fn list_page(entries: Vec<DigestEntry>) -> Digest {
+pub(crate) fn build_list_page(entries: Vec<DigestEntry>) -> Digest {
     let first = entries.first().map(|entry| entry.log.clone());
     Digest {
         wants_reply: false,
@@ -268,7 +270,7 @@ pub(crate) fn lacks_versions(
 ) -> bool {
     match origins.index_of(log) {
         Some(LOCAL) => false,
-        Some(index) => logs.get(index).confirmed() < claimed,
+        Some(index) => logs.get(index).confirmed_version() < claimed,
         None => claimed > 0,
     }
 }
@@ -296,7 +298,7 @@ fn find_gaps(relayable: Version, entry: Option<&DigestEntry>) -> Vec<Interval> {
     let mut missing = Vec::new();
     for received in entry.into_iter().flat_map(|entry| &entry.received) {
         let interval = received.interval;
-        if received.complete_at > relayable || interval.to - interval.after < SKIPPED_VERSIONS_MIN {
+        if received.complete_at > relayable || interval.to - interval.after < SKIPPABLE_RANGE_VERSIONS_MIN {
             continue;
         }
         if after < interval.after {

@@ -18,16 +18,16 @@ const REORDERING_WAIT: Duration = Duration::from_millis(2);
 #[derive(Debug, Default)]
 pub(crate) struct RepairContinuations {
     /// The number of frames that brought new versions since the last continuation.
-    useful_frames: usize,
+    useful_frame_count: usize,
     /// The sender of the last truncated reply, the log in which it ended, and the end of the wait for its frames.
     truncated_reply: Option<(OriginIndex, ReplicaId, Duration)>,
-    has_continued: bool,
+    has_requested_continuation: bool,
 }
 
 impl RepairContinuations {
     /// Counts a frame that brought new versions.
     pub(crate) fn record_useful_frame(&mut self) {
-        self.useful_frames += 1;
+        self.useful_frame_count += 1;
     }
 
     /// Records that a frame with new versions from `peer` ended a truncated reply in `log`.
@@ -35,28 +35,28 @@ impl RepairContinuations {
         self.truncated_reply = Some((peer, log, now + REORDERING_WAIT));
     }
 
-    /// Returns when [`RepairContinuations::take_ready`] must be called.
+    /// Returns when [`RepairContinuations::take_reply_to_continue`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         self.truncated_reply.as_ref().map(|(.., at)| *at)
     }
 
     /// Returns the peer and the log of a truncated reply to continue, once it has arrived and if most of it was new. Of several
     /// replies with the same rows, only one is therefore continued.
-    pub(crate) fn take_ready(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
-        let is_complete = self.useful_frames >= REPLY_FRAMES_MAX;
+    pub(crate) fn take_reply_to_continue(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
+        let is_complete = self.useful_frame_count >= REPLY_FRAMES_MAX;
         let (peer, log, _) = self
             .truncated_reply
             .take_if(|(.., at)| is_complete || *at <= now)?;
-        if self.useful_frames <= REPLY_FRAMES_MAX / 2 {
+        if self.useful_frame_count <= REPLY_FRAMES_MAX / 2 {
             return None;
         }
-        (self.useful_frames, self.has_continued) = (0, true);
+        (self.useful_frame_count, self.has_requested_continuation) = (0, true);
         Some((peer, log))
     }
 
     /// Returns whether a reply was continued since the last call, or is about to be.
-    pub(crate) fn take_has_continued(&mut self) -> bool {
-        std::mem::take(&mut self.has_continued) || self.truncated_reply.is_some()
+    pub(crate) fn take_continuation_requested_flag(&mut self) -> bool {
+        std::mem::take(&mut self.has_requested_continuation) || self.truncated_reply.is_some()
     }
 }
 

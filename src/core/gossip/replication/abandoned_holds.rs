@@ -12,29 +12,29 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 
 /// The delay before holds are refunded. Their node may only have stalled, or be unknown to a node that has just started.
-const REFUND_AFTER: Duration = Duration::from_secs(10);
+const HOLD_REFUND_DELAY: Duration = Duration::from_secs(10);
 /// The table slots scanned per tick. A table of a million rows takes six seconds.
-const SLOTS_PER_TICK: u32 = 1 << 14;
+const SCANNED_SLOTS_PER_TICK: u32 = 1 << 14;
 
 /// The progress of a scan of the counter table for abandoned holds.
 #[derive(Default)]
-pub(super) struct HoldScan {
+pub(super) struct AbandonedHoldScan {
     starts_at: Option<Duration>,
     cursor: Option<u32>,
 }
 
-impl HoldScan {
+impl AbandonedHoldScan {
     pub(super) fn schedule(&mut self, now: Now) {
-        self.starts_at.get_or_insert(now.monotonic + REFUND_AFTER);
+        self.starts_at.get_or_insert(now.monotonic + HOLD_REFUND_DELAY);
     }
 }
 
 impl Replication {
     /// Schedules a scan for abandoned holds if `key` is a row of holds and the replica `subject` is dead. Call it when that
     /// replica's count rises.
-    pub(super) fn check_holds(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
-        if key.rule.companion_kind() == Some(CompanionKind::Holds) && self.is_dead(subject) {
-            self.hold_scan.schedule(now);
+    pub(super) fn schedule_abandoned_hold_scan(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
+        if key.rule.companion_row_kind() == Some(CompanionKind::HeldHits) && self.is_dead(subject) {
+            self.abandoned_hold_scan.schedule(now);
         }
     }
 
@@ -43,22 +43,25 @@ impl Replication {
     }
 
     pub(super) fn refund_abandoned_holds(&mut self, now: Now) {
-        let scan = &mut self.hold_scan;
+        let scan = &mut self.abandoned_hold_scan;
         let start = || scan.starts_at.take_if(|at| *at <= now.monotonic).map(|_| 0);
         let Some(from) = scan.cursor.or_else(start) else {
             return;
         };
         let mut rows = Vec::new();
-        self.hold_scan.cursor = self.counters.for_live_in(from, SLOTS_PER_TICK, |row, view| {
-            let is_holds = view.key.rule.companion_kind() == Some(CompanionKind::Holds);
-            rows.extend(is_holds.then_some((row, view.key)));
-        });
+        self.abandoned_hold_scan.cursor =
+            self.counters
+                .for_live_in(from, SCANNED_SLOTS_PER_TICK, |row, view| {
+                    let is_holds = view.key.rule.companion_row_kind() == Some(CompanionKind::HeldHits);
+                    rows.extend(is_holds.then_some((row, view.key)));
+                });
         for (row, key) in rows {
             let state = self.rows.get(row);
             let peers = state.map_or_else(Vec::new, |state| state.peers().to_vec());
             for peer in peers {
                 if self.is_dead(peer.origin())
-                    && let Some(refunds) = self.find_or_insert(&key.companion(CompanionKind::Refunds), now)
+                    && let Some(refunds) =
+                        self.find_or_insert_row(&key.companion(CompanionKind::Refunds), now)
                 {
                     self.merge_count(refunds, peer.origin(), peer.count(), now);
                 }

@@ -45,7 +45,7 @@ impl Replication {
         if key.window.end <= now.wall {
             return transfer::zero_grant(true);
         }
-        let Some(row) = self.find_or_insert(key, now) else {
+        let Some(row) = self.find_or_insert_row(key, now) else {
             // The table is full, and without a row there are no tokens.
             return transfer::zero_grant(true);
         };
@@ -88,7 +88,7 @@ impl Replication {
     /// were told that this node has no tokens.
     pub fn reassess(&mut self, start: UnixMillis) {
         let (transfers, known) = self.borrow_transfers();
-        transfers.apply_share(known, start);
+        transfers.apply_decided_share(known, start);
     }
 
     /// Takes over the rows of `replicas`, whose handoffs this replica has completed, and may spend their unused tokens.
@@ -98,7 +98,7 @@ impl Replication {
     /// waiting for tokens are updated immediately, and the others when they run low.
     pub fn inherit(&mut self, replicas: &[ReplicaId]) {
         let (transfers, known) = self.borrow_transfers();
-        transfers.inherit(known, replicas);
+        transfers.inherit_rows_of(known, replicas);
     }
 
     /// Records that these replicas have inherited tokens, so their earlier `empty` replies no longer apply.

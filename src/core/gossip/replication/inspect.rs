@@ -21,14 +21,14 @@ impl Replication {
     /// Returns the ID of this replica.
     #[must_use]
     pub fn me(&self) -> &ReplicaId {
-        self.origins.me()
+        self.origins.local_id()
     }
 
     /// Returns the number of replicas that share the limits: the live and recently live ones, counted on each tick, and at
     /// least the configured minimum.
     #[must_use]
     pub fn replicas(&self) -> u32 {
-        self.origins.replicas()
+        self.origins.effective_replica_count()
     }
 
     /// Returns whether an urgent push is waiting for the pacer.
@@ -66,7 +66,7 @@ impl Replication {
     /// Returns whether every live peer has acknowledged all of this node's counts in a digest.
     #[must_use]
     pub fn is_acknowledged(&self) -> bool {
-        let newest = self.logs.get(LOCAL).confirmed();
+        let newest = self.logs.get(LOCAL).confirmed_version();
         let is_sent = self.push_queue.is_empty() && !self.has_untold();
         let mut live = self.origins.live();
         is_sent && live.all(|(_, origin)| origin.acknowledged_version() >= newest)
@@ -76,16 +76,16 @@ impl Replication {
     /// [`Replication::handle_leave`]. Returns `None` until then, or if the node is not leaving.
     #[must_use]
     pub fn released_version(&self) -> Option<Version> {
-        let is_released = self.is_leaving && !self.has_more_changes && self.push_queue.is_empty();
-        is_released.then(|| self.logs.get(LOCAL).confirmed())
+        let is_released = self.is_leaving && !self.has_more_changed_rows && self.push_queue.is_empty();
+        is_released.then(|| self.logs.get(LOCAL).confirmed_version())
     }
 
     /// Returns the version up to which the log of `replica` is complete on this node; for the local log, its newest version.
     #[must_use]
     pub fn held(&self, replica: &ReplicaId) -> Version {
         match self.origins.index_of(replica) {
-            Some(LOCAL) => self.logs.get(LOCAL).confirmed(),
-            Some(index) => self.logs.get(index).complete_version(),
+            Some(LOCAL) => self.logs.get(LOCAL).confirmed_version(),
+            Some(index) => self.logs.get(index).complete_up_to_version(),
             None => 0,
         }
     }
@@ -109,7 +109,7 @@ impl Replication {
     /// count, but are admitted hits only once they are in another replica's count.
     #[must_use]
     pub fn granted(&self, row: RowRef) -> Vec<(ReplicaId, u64)> {
-        self.view().granted(row)
+        self.view().granted_tokens_by_replica(row)
     }
 
     /// Returns the replicated state of `row` as a standard G-Counter (Shapiro et al. 2011), for comparison or merging outside
@@ -158,21 +158,21 @@ impl Replication {
     /// Returns how often this node has changed its arbiters.
     #[doc(hidden)]
     #[must_use]
-    pub fn handovers(&self) -> u64 {
-        self.leases.handover_count()
+    pub fn arbiter_change_count(&self) -> u64 {
+        self.leases.arbiter_change_count()
     }
 
     /// Returns this replica's claim on each log, the local log first.
     #[must_use]
     pub fn claims(&self) -> Vec<LogClaim> {
-        self.view().claims()
+        self.view().log_claims()
     }
 
     /// Returns the sizes of the replication state.
     #[must_use]
     pub fn kept(&self) -> StateSizes {
         let sizes = self.view().sizes();
-        let (unsent, unplaced) = self.push_queue.sizes();
+        let (unsent, unplaced) = self.push_queue.queued_and_inherited_counts();
         StateSizes {
             unsent,
             unplaced: sizes.unplaced + unplaced,
@@ -184,7 +184,7 @@ impl Replication {
     /// Returns the replication totals for metrics.
     #[must_use]
     pub fn stats(&self) -> ReplicationStats {
-        let (repairs, digests) = self.outbox.sent_counts();
+        let (repairs, digests) = self.outbox.sent_repair_and_digest_counts();
         ReplicationStats {
             repairs,
             digests,
@@ -202,7 +202,7 @@ impl Replication {
 
     /// Returns whether any token request or reply is pending.
     #[cfg(test)]
-    pub(crate) fn has_transfers_under_way(&self) -> bool {
+    pub(crate) fn has_pending_token_transfers(&self) -> bool {
         self.transfers.poll_timeout().is_some()
     }
 }

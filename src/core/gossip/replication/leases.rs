@@ -10,7 +10,7 @@ use crate::gossip::rows::row::MergeResult;
 use crate::replica::ReplicaId;
 
 impl Replication {
-    pub(super) fn handle_leases(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
+    pub(super) fn handle_lease_frame(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
         let frame = codec::decode_leases(frame)?;
         let Some(sender) = self.record_live_sender(&frame.sender, frame.sent_at, now)? else {
             return Ok(());
@@ -18,7 +18,7 @@ impl Replication {
         // A node gives up its implicit lease by storing an explicit one, which needs a row.
         for (key, message) in &frame.messages {
             if message.is_recall() && self.is_active_window(key, now) {
-                self.find_or_insert(key, now);
+                self.find_or_insert_row(key, now);
             }
         }
         let (leases, known) = self.borrow_leases();
@@ -26,7 +26,7 @@ impl Replication {
         Ok(())
     }
 
-    pub(super) fn handle_confirmations(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
+    pub(super) fn handle_confirmation_frame(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
         let frame = codec::decode_confirmations(frame)?;
         let Some(sender) = self.record_live_sender(&frame.sender, frame.sent_at, now)? else {
             return Ok(());
@@ -53,7 +53,7 @@ impl Replication {
             return None;
         }
         let row = if count > 0 && self.is_active_window(&key, now) {
-            self.find_or_insert(&key, now)
+            self.find_or_insert_row(&key, now)
         } else {
             self.counters.find(&key)
         };
@@ -61,7 +61,7 @@ impl Replication {
             && count > 0
             && self.merge_count(row, sender, count, now) != MergeResult::Unchanged
         {
-            self.confirmations.record_unlogged_count(sender, row);
+            self.unlogged_peer_counts.record_unlogged_count(sender, row);
         }
         let own = row
             .and_then(|row| self.counters.view(row))

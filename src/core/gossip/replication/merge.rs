@@ -38,8 +38,8 @@ impl Replication {
         let Some(log) = self.origins.register(&delta.log).filter(|log| *log != LOCAL) else {
             return false;
         };
-        let confirmed = self.logs.get(log).confirmed();
-        let is_new = self.logs.get(log).lacks_end_of(delta.interval);
+        let confirmed = self.logs.get(log).confirmed_version();
+        let is_new = self.logs.get(log).lacks_interval_end(delta.interval);
         let (has_room, dropped) = self.logs.get_mut(log).make_room(delta, self.counters.capacity());
         for pending in dropped {
             self.add_unlogged_row(log, pending);
@@ -50,7 +50,7 @@ impl Replication {
             let Some(merged) = self.merge_row(sender, log, row, now) else {
                 continue;
             };
-            if !merged.has_raised_count && self.is_ahead_of_relay(log, row, merged) {
+            if !merged.has_raised_count && self.exceeds_relayed_count(log, row, merged) {
                 self.add_unlogged_row(log, merged);
             }
             if has_room && row.version > confirmed {
@@ -65,8 +65,8 @@ impl Replication {
             held.compact(&self.rows);
         }
         let is_owner_live = self.origins.get(log).is_some_and(Origin::is_live);
-        let can_request = self.origins.fits_fanout() && is_owner_live && sender == Some(log);
-        self.logs.watch_gap(log, can_request, now.monotonic);
+        let can_request = self.origins.fanout_covers_all_peers() && is_owner_live && sender == Some(log);
+        self.logs.schedule_gap_request(log, can_request, now.monotonic);
         is_new && has_room
     }
 
@@ -74,8 +74,8 @@ impl Replication {
     ///
     /// Relays send their current count at old positions, so the higher count may stem from a version that no claim covers. If
     /// the relay that sent it has died too, only this node can pass it on.
-    fn is_ahead_of_relay(&self, log: OriginIndex, row: &DeltaRow, merged: PendingRow) -> bool {
-        if merged.subject != log || self.origins.get(log).is_some_and(Origin::is_live) {
+    fn exceeds_relayed_count(&self, log: OriginIndex, row: &DeltaRow, merged: PendingRow) -> bool {
+        if merged.count_owner != log || self.origins.get(log).is_some_and(Origin::is_live) {
             return false;
         }
         let held = self.rows.get(merged.row).and_then(|state| state.peer(log));
@@ -109,12 +109,12 @@ impl Replication {
         if subject == LOCAL {
             return None;
         }
-        let Some(found) = self.find_or_insert(&row.key, now) else {
+        let Some(found) = self.find_or_insert_row(&row.key, now) else {
             self.reject_row(sender, log, row, RowRejection::TableFull, now);
             return None;
         };
         let merge = self.merge_count(found, subject, row.count, now);
-        let was_unlogged = self.confirmations.record_logged_count(subject, found);
+        let was_unlogged = self.unlogged_peer_counts.record_logged_count(subject, found);
         let (transfers, known) = self.borrow_transfers();
         transfers.merge_grants(known, found, subject, &row.grants);
         if merge != MergeResult::Unchanged
@@ -125,7 +125,7 @@ impl Replication {
         }
         Some(PendingRow {
             row: found,
-            subject,
+            count_owner: subject,
             has_raised_count: merge != MergeResult::Unchanged || was_unlogged,
         })
     }
@@ -141,23 +141,25 @@ impl Replication {
         let Some(state) = self.rows.get_mut(row) else {
             return MergeResult::Unchanged;
         };
-        let merge = state.merge(subject, count);
-        self.origins.record_merge(subject, merge);
+        let merge = state.merge_peer_count(subject, count);
+        self.origins.record_row_merge(subject, merge);
         self.restored_rows.record_peer_count(row, subject, count);
         if merge != MergeResult::Unchanged {
             self.stats.rows_merged += 1;
             let (transfers, known) = self.borrow_transfers();
-            transfers.add_peer_count(known, row, merge.increase());
+            transfers.add_peer_hits(known, row, merge.increase());
             if let Some(view) = self.counters.view(row) {
                 // Frames carry no times. The time of arrival is close enough, unless this node is catching up.
                 if (view.slides() || self.counters.is_refundable(view.key.rule)) && self.is_caught_up() {
-                    self.counters.record_hit(row.slot, view.key.window, now.wall);
+                    self.counters
+                        .record_last_hit_time(row.slot, view.key.window, now.wall);
                 }
-                self.check_holds(&view.key, subject, now);
+                self.schedule_abandoned_hold_scan(&view.key, subject, now);
                 self.queue_unsent_hits(row, &view, now);
-                self.queue_previous_window(&view, now);
+                self.queue_previous_window_row(&view, now);
                 if !view.bounded {
-                    self.leases.handle_count(&self.counters, row, &view, false, now);
+                    self.leases
+                        .handle_new_hits(&self.counters, row, &view, false, now);
                 }
             }
         }
@@ -165,7 +167,7 @@ impl Replication {
     }
 
     /// Returns the row of `key`, creating it if necessary. `None` if the table has no row to evict.
-    pub(super) fn find_or_insert(&mut self, key: &RowKey, now: Now) -> Option<RowRef> {
+    pub(super) fn find_or_insert_row(&mut self, key: &RowKey, now: Now) -> Option<RowRef> {
         let row = self.counters.find_or_insert(key, now.wall).ok()?;
         if self.rows.get(row).is_none() {
             self.track_row(row, self.counters.until(key.rule, key.window));
@@ -184,7 +186,7 @@ impl Replication {
     ) {
         self.stats.rows_refused += 1;
         if let Some(origin) = self.origins.get_mut(sender.unwrap_or(log)) {
-            origin.record_rejection();
+            origin.record_rejected_row();
         }
         let until = self.counters.until(row.key.rule, row.key.window);
         if until > now.wall {
@@ -198,36 +200,36 @@ impl Replication {
     /// many such counts.
     pub(super) fn add_unlogged_row(&mut self, log: OriginIndex, pending: PendingRow) {
         if !self.logs.get_mut(log).add_unlogged_row(pending) {
-            self.adopt_unclaimed_rows(log);
+            self.inherit_unconfirmed_rows(log);
         }
     }
 
     /// Takes over the rows that the confirmed part of `log` does not cover, so that they are relayed in the local log.
-    pub(super) fn adopt_unclaimed_rows(&mut self, log: OriginIndex) {
-        let orphans = self.logs.get_mut(log).take_unclaimed_rows(&self.rows);
-        self.push_queue.adopt(orphans);
+    pub(super) fn inherit_unconfirmed_rows(&mut self, log: OriginIndex) {
+        let orphans = self.logs.get_mut(log).take_unconfirmed_rows(&self.rows);
+        self.push_queue.enqueue_inherited_rows(orphans);
     }
 
     /// Adopts the count of the dead replica `subject` in `row`, if the row still exists.
-    pub(super) fn adopt_row(&mut self, row: RowRef, subject: OriginIndex) {
+    pub(super) fn inherit_dead_replica_row(&mut self, row: RowRef, subject: OriginIndex) {
         let adopted = self.rows.get(row).map(|_| PendingRow {
             row,
-            subject,
+            count_owner: subject,
             has_raised_count: true,
         });
-        self.push_queue.adopt(adopted);
+        self.push_queue.enqueue_inherited_rows(adopted);
     }
 
     /// Handles the death of a replica. Its rows remain. Those that no claim covers are added to the local log, because their
     /// owner can no longer repair them.
-    pub(super) fn handle_death(&mut self, index: OriginIndex) {
-        self.logs.handle_death(index);
-        self.adopt_unclaimed_rows(index);
-        for row in self.confirmations.take_unlogged_rows(index) {
-            self.adopt_row(row, index);
+    pub(super) fn handle_replica_death(&mut self, index: OriginIndex) {
+        self.logs.handle_replica_death(index);
+        self.inherit_unconfirmed_rows(index);
+        for row in self.unlogged_peer_counts.take_unlogged_rows(index) {
+            self.inherit_dead_replica_row(row, index);
         }
         if let Some(origin) = self.origins.get(index) {
-            self.catch_up.handle_death(origin.id());
+            self.catch_up.handle_replica_death(origin.id());
         }
     }
 }

@@ -22,11 +22,11 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use weir_rules::{FRAME_VERSION_LEASES, Now, UnixMillis};
 
-use super::audit::Audit;
+use super::audit::OverAdmissionAudit;
 use super::clock_steps::{ClockMonitor, TimeNotice};
 use super::codec::{self, Body, FrameError};
 use super::config::ReplicationConfig;
-use super::confirmations::Confirmations;
+use super::confirmations::UnloggedPeerCounts;
 use super::log::replica_logs::ReplicaLogs;
 use super::log::version_log::OriginIndex;
 use super::push::load::PushLoad;
@@ -43,7 +43,7 @@ use super::status::{ReplicationStats, StateView};
 use crate::bounded::transfer::TokenTransfers;
 use crate::counters::Counters;
 use crate::lease::peers::stall::GossipStatus;
-use crate::lease::{LeaseSupport, Leases};
+use crate::lease::{Leases, PeerLeaseSupport};
 use crate::membership::ClusterView;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
@@ -72,20 +72,20 @@ pub struct Replication {
     transfers: TokenTransfers,
     /// Burst protection in gossip mode.
     leases: Leases,
-    confirmations: Confirmations,
+    unlogged_peer_counts: UnloggedPeerCounts,
     /// The counts from a snapshot that have yet to be sent to peers.
     restored_rows: RestoredRows,
-    hold_scan: abandoned_holds::HoldScan,
+    abandoned_hold_scan: abandoned_holds::AbandonedHoldScan,
     /// The audit of finished windows.
-    audit: Audit,
+    audit: OverAdmissionAudit,
     /// Detects steps of this node's wall clock.
     clock_monitor: ClockMonitor,
     rng: SmallRng,
-    next_tick: Duration,
+    next_tick_at: Duration,
     /// Whether work was left for the next call.
-    has_backlog: bool,
+    has_unfinished_work: bool,
     /// Whether changed rows may still be waiting to be processed.
-    has_more_changes: bool,
+    has_more_changed_rows: bool,
     is_leaving: bool,
     stats: ReplicationStats,
 }
@@ -107,15 +107,15 @@ impl Replication {
             catch_up: CatchUp::default(),
             transfers: TokenTransfers::new(),
             leases: Leases::default(),
-            confirmations: Confirmations::default(),
+            unlogged_peer_counts: UnloggedPeerCounts::default(),
             restored_rows: RestoredRows::default(),
-            hold_scan: abandoned_holds::HoldScan::default(),
-            audit: Audit::default(),
+            abandoned_hold_scan: abandoned_holds::AbandonedHoldScan::default(),
+            audit: OverAdmissionAudit::default(),
             clock_monitor: ClockMonitor::default(),
             rng: SmallRng::seed_from_u64(seed),
-            next_tick: Duration::ZERO,
-            has_backlog: false,
-            has_more_changes: false,
+            next_tick_at: Duration::ZERO,
+            has_unfinished_work: false,
+            has_more_changed_rows: false,
             is_leaving: false,
             stats: ReplicationStats::default(),
             origins: Origins::new(me, &config),
@@ -132,25 +132,26 @@ impl Replication {
         let replicas = self.replicas();
         let diff = self.origins.handle_membership(live, now.monotonic);
         for gone in diff.left {
-            self.handle_death(gone);
-            self.hold_scan.schedule(now);
+            self.handle_replica_death(gone);
+            self.abandoned_hold_scan.schedule(now);
         }
         self.catch_up
             .handle_membership(self.origins.has_peers(), now.monotonic);
-        self.transfers.reset_peers(&self.origins, &diff.joined);
-        self.greet_peers(diff.joined, now);
-        self.push_queue.scale_interval(self.origins.fanout_ratio().max(1));
+        self.transfers.discard_empty_replies(&self.origins, &diff.joined);
+        self.send_digests_to_joiners(diff.joined, now);
+        self.push_queue
+            .scale_coalesce_interval(self.origins.peers_to_fanout_ratio().max(1));
         self.origins.recount_replicas(now.monotonic);
         if self.replicas() > replicas {
             // With more replicas, each may hold back fewer hits.
-            self.rows.rescan_all();
-            self.has_backlog = true;
+            self.rows.start_rescan();
+            self.has_unfinished_work = true;
         }
         let (transfers, known) = self.borrow_transfers();
         transfers.recheck_exhaustion(known, now);
         let (leases, known) = self.borrow_leases();
         leases.handle_membership(known);
-        self.flush_transfers(now);
+        self.flush_token_transfers(now);
     }
 
     /// Handles a received frame. The caller has decrypted it, which proves that the sender holds the cluster key.
@@ -158,10 +159,10 @@ impl Replication {
     /// # Errors
     /// Returns the reason if the frame does not decode or exceeds a bound. The state is then unchanged.
     pub fn handle_datagram(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
-        let handled = if codec::has_leases(frame) {
-            self.handle_leases(frame, now)
-        } else if codec::has_confirmations(frame) {
-            self.handle_confirmations(frame, now)
+        let handled = if codec::is_lease_frame(frame) {
+            self.handle_lease_frame(frame, now)
+        } else if codec::is_confirmation_frame(frame) {
+            self.handle_confirmation_frame(frame, now)
         } else {
             self.handle_frame(frame, now)
         };
@@ -171,7 +172,7 @@ impl Replication {
         }
         self.stats.frames_received += 1;
         self.flush_urgent_rows(now);
-        self.flush_transfers(now);
+        self.flush_token_transfers(now);
         Ok(())
     }
 
@@ -207,7 +208,7 @@ impl Replication {
     pub fn handle_turn(&mut self, is_drained: bool, now: Now) -> Vec<TimeNotice> {
         let has_peers = self.origins.has_peers();
         let mut turn = self.clock_monitor.poll(self.config.grace, now);
-        if let Some(ends) = turn.retained_range {
+        if let Some(ends) = turn.row_retention_change {
             self.counters.keep_ended(ends);
         }
         let status = GossipStatus {
@@ -216,14 +217,14 @@ impl Replication {
             is_caught_up: self.catch_up.is_done(),
         };
         let (leases, known) = self.borrow_leases();
-        let reaction = leases.handle_iteration(known, status, now);
+        let reaction = leases.handle_gossip_iteration(known, status, now);
         if reaction.must_catch_up {
             self.catch_up = CatchUp::after_stall(now.monotonic);
-            self.next_tick = now.monotonic;
+            self.next_tick_at = now.monotonic;
         }
         match (self.is_in_touch(), has_peers) {
             (true, true) => self.counters.pulse().beat(now.wall),
-            (true, false) => self.counters.pulse().suspend(),
+            (true, false) => self.counters.pulse().suspend_expiry(),
             (false, _) => {}
         }
         turn.notices.extend(reaction.notice);
@@ -232,46 +233,46 @@ impl Replication {
 
     /// Processes the hits that request threads have counted since the last call, and pushes the urgent ones.
     pub fn handle_local_change(&mut self, now: Now) {
-        self.process_changes(now);
-        self.process_demands(now);
+        self.process_changed_rows(now);
+        self.request_tokens_and_leases(now);
         self.flush_urgent_rows(now);
-        self.flush_transfers(now);
+        self.flush_token_transfers(now);
     }
 
     /// Runs the timers. Call it when the time from [`Replication::poll_timeout`] has passed.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.process_changes(now);
-        self.process_demands(now);
+        self.process_changed_rows(now);
+        self.request_tokens_and_leases(now);
         let (transfers, known) = self.borrow_transfers();
-        transfers.retry(known, now);
+        transfers.retry_token_requests(known, now);
         let (leases, known) = self.borrow_leases();
         leases.handle_timeout(known, now);
         self.flush_urgent_rows(now);
-        self.flush_transfers(now);
-        self.request_gaps(now);
+        self.flush_token_transfers(now);
+        self.request_missing_ranges(now);
         self.continue_repair(now);
         self.answer_deferred_digests(now);
-        self.sweep_rows(now);
-        if now.monotonic >= self.next_tick {
+        self.sweep_ended_rows(now);
+        if now.monotonic >= self.next_tick_at {
             self.tick(now);
-            self.flush_transfers(now);
+            self.flush_token_transfers(now);
         }
     }
 
     /// Starts leaving the cluster: pushes all unsent rows, including held-back ones, and stops requesting and granting tokens.
     /// Every timeout then asks the peers how much of the local log they hold, until [`Replication::is_acknowledged`].
     pub fn handle_leave(&mut self, now: Now) {
-        self.leases.handle_leave(&self.counters, now);
-        self.flush_transfers(now);
-        self.process_changes(now);
+        self.leases.handle_local_leave(&self.counters, now);
+        self.flush_token_transfers(now);
+        self.process_changed_rows(now);
         self.is_leaving = true;
-        self.push_queue.handle_leave();
-        self.transfers.handle_leave();
-        self.adopt_restored_rows(now);
+        self.push_queue.handle_local_leave();
+        self.transfers.stop_for_departure();
+        self.publish_unreported_restored_rows(now);
         let unsent: Vec<RowRef> = self.rows.all().collect();
         let peers = Arc::clone(self.origins.peer_addrs());
         self.push_rows(unsent, &peers, now);
-        self.next_tick = now.monotonic;
+        self.next_tick_at = now.monotonic;
     }
 
     // Outputs.
@@ -290,7 +291,7 @@ impl Replication {
             self.logs.poll_timeout(),
             self.continuations.poll_timeout(),
             (!self.deferred_digests.is_empty()).then(|| self.outbox.repairs_ready_at()),
-            (self.has_backlog
+            (self.has_unfinished_work
                 || self.counters.waiting().has_demand_changes()
                 || self.counters.pools().has_urgent_reports())
             .then_some(Duration::ZERO),
@@ -298,7 +299,7 @@ impl Replication {
             self.leases.poll_timeout(),
         ];
         let deadlines = deadlines.into_iter().flatten();
-        deadlines.fold(self.next_tick, Duration::min)
+        deadlines.fold(self.next_tick_at, Duration::min)
     }
 
     // Settings.
@@ -309,11 +310,11 @@ impl Replication {
         self.outbox.set_frame_version(version);
         self.transfers.set_peer_support(self.outbox.supports_transfers());
         let support = match version {
-            FRAME_VERSION_LEASES.. => LeaseSupport::AllExcept(BTreeSet::new()),
-            _ => LeaseSupport::None,
+            FRAME_VERSION_LEASES.. => PeerLeaseSupport::AllExcept(BTreeSet::new()),
+            _ => PeerLeaseSupport::None,
         };
         let (leases, known) = self.borrow_leases();
-        leases.set_support(known, support);
+        leases.set_peer_support(known, support);
     }
 
     /// As [`Replication::set_frame_version`], but the nodes that understand leases use them even if others do not.
@@ -324,19 +325,19 @@ impl Replication {
         let legacy = live.filter(|member| member.attributes.frame_version < Some(FRAME_VERSION_LEASES));
         let legacy: BTreeSet<_> = legacy.map(|member| member.replica.clone()).collect();
         let support = if legacy.contains(self.me()) {
-            LeaseSupport::None
+            PeerLeaseSupport::None
         } else {
-            LeaseSupport::AllExcept(legacy)
+            PeerLeaseSupport::AllExcept(legacy)
         };
         let (leases, known) = self.borrow_leases();
-        leases.set_support(known, support);
+        leases.set_peer_support(known, support);
     }
 
     /// Enables burst protection for requests that wait up to `wait_max` for a lease ([`crate::decide::Admission`]). With zero,
     /// the initial value, the replicated counts alone decide.
     pub fn set_confirmation_patience(&mut self, wait_max: Duration) {
         let (leases, known) = self.borrow_leases();
-        leases.set_wait_max(known, wait_max);
+        leases.set_request_wait_max(known, wait_max);
     }
 
     fn view(&self) -> StateView<'_> {

@@ -10,21 +10,21 @@ use super::Replication;
 use crate::gossip::codec::{Digest, DigestEntry, Interval};
 use crate::gossip::log::replica_logs::PendingRow;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::repair::digest::list_page;
+use crate::gossip::repair::digest::build_list_page;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::{LOCAL, Origin};
 use crate::gossip::send::compose::{DeltaBuilder, SizedDelta};
 use crate::table::{RowRef, RowView};
 
-/// The maximum number of logs that [`Replication::push_all`] lists: 36 kB with the longest node IDs.
-const LISTED_LOGS_MAX: usize = 400;
+/// The maximum number of logs that [`Replication::push_all_counts`] lists: 36 kB with the longest node IDs.
+const LOGS_PER_DIGEST_MAX: usize = 400;
 
 impl Replication {
     /// Pushes all counts that are not held back, and lists the newest logs that have rows. A peer that holds these versions has
     /// the reported counts that this node has now. Returns `None` while some counts are in no log yet.
     #[doc(hidden)]
-    pub fn push_all(&mut self, now: Now) -> Option<Digest> {
-        self.process_changes(now);
+    pub fn push_all_counts(&mut self, now: Now) -> Option<Digest> {
+        self.process_changed_rows(now);
         self.flush_dirty_rows(now);
         let logs = self.origins.sorted();
         let logs = logs.filter(|(index, origin)| {
@@ -32,14 +32,14 @@ impl Replication {
         });
         let entries = logs.map(|(index, origin)| DigestEntry {
             log: origin.id().clone(),
-            confirmed: self.logs.get(index).complete_version(),
+            confirmed: self.logs.get(index).complete_up_to_version(),
             received: Vec::new(),
         });
         let mut entries: Vec<_> = entries.collect();
         entries.sort_by_key(|entry| (entry.log != *self.me(), Reverse(entry.log.generation)));
-        entries.truncate(LISTED_LOGS_MAX);
+        entries.truncate(LOGS_PER_DIGEST_MAX);
         entries.sort_by(|a, b| a.log.cmp(&b.log));
-        (!self.has_more_changes && !self.has_untold()).then(|| list_page(entries))
+        (!self.has_more_changed_rows && !self.has_untold()).then(|| build_list_page(entries))
     }
 
     /// Pushes the urgent rows if the pacer allows it.
@@ -54,7 +54,7 @@ impl Replication {
     /// Pushes all unsent rows that are not held back: urgent rows to every peer, and the others to at most `push_fanout` peers,
     /// which keeps bulk traffic cheap.
     pub(super) fn flush_dirty_rows(&mut self, now: Now) {
-        let (urgent, dirty) = self.push_queue.take_all();
+        let (urgent, dirty) = self.push_queue.take_urgent_and_dirty();
         self.stats.pushes_tick += u64::from(!urgent.is_empty() || !dirty.is_empty());
         let peers = Arc::clone(self.origins.peer_addrs());
         self.push_rows(urgent, &peers, now);
@@ -64,18 +64,18 @@ impl Replication {
 
     /// Appends `rows` and the adopted rows to the local log, and pushes them to the addresses in `to`.
     pub(super) fn push_rows(&mut self, rows: Vec<RowRef>, to: &Arc<[SocketAddr]>, now: Now) {
-        let after = self.logs.get(LOCAL).confirmed();
+        let after = self.logs.get(LOCAL).confirmed_version();
         for row in rows {
             self.publish_row(row);
         }
-        for pending in self.push_queue.take_adopted_rows() {
-            self.publish_adopted_row(pending);
+        for pending in self.push_queue.take_inherited_rows() {
+            self.publish_inherited_row(pending);
         }
-        let newest = self.logs.get(LOCAL).confirmed();
+        let newest = self.logs.get(LOCAL).confirmed_version();
         if newest > after {
             let interval = Interval { after, to: newest };
             // The outbox drops and counts the one excess frame. Peers get the rest by repair.
-            let max = self.outbox.free_slots() + 1;
+            let max = self.outbox.free_capacity() + 1;
             for SizedDelta { delta, .. } in self.build_deltas(LOCAL, interval, max) {
                 self.outbox.push_delta(delta, to, now);
             }
@@ -88,12 +88,16 @@ impl Replication {
         let Some(state) = self.rows.get_mut(row) else {
             return;
         };
-        state.clear_queued();
+        state.clear_push_flags();
         let Some(view) = view else {
             return self.drop_row(row);
         };
         if view.replicated && view.own > view.published {
-            match self.counters.settlement_rows(&view.key).filter(|_| !view.bounded) {
+            match self
+                .counters
+                .hold_cost_refund_rows(&view.key)
+                .filter(|_| !view.bounded)
+            {
                 Some(keys) => self.publish_settlements(keys),
                 None => self.append_to_log(row, &view),
             }
@@ -124,13 +128,13 @@ impl Replication {
         }
     }
 
-    fn publish_adopted_row(&mut self, pending: PendingRow) {
+    fn publish_inherited_row(&mut self, pending: PendingRow) {
         let state = self.rows.get_mut(pending.row);
-        let peer = state.and_then(|state| state.peer_mut(pending.subject));
+        let peer = state.and_then(|state| state.peer_mut(pending.count_owner));
         // If this count was adopted before, the local log already carries it.
-        if let Some(peer) = peer.filter(|peer| !peer.is_adopted()) {
-            peer.set_adopted();
-            self.logs.get_mut(LOCAL).append(pending.row, pending.subject);
+        if let Some(peer) = peer.filter(|peer| !peer.is_in_local_log()) {
+            peer.mark_in_local_log();
+            self.logs.get_mut(LOCAL).append(pending.row, pending.count_owner);
             self.stats.rows_adopted += 1;
         }
     }
@@ -142,7 +146,7 @@ impl Replication {
     }
 
     /// Sends the token transfers and lease messages that were queued since the last call.
-    pub(super) fn flush_transfers(&mut self, now: Now) {
+    pub(super) fn flush_token_transfers(&mut self, now: Now) {
         for (peer, transfers) in self.transfers.take_outgoing() {
             if let Some(address) = self.origins.get(peer).and_then(Origin::address) {
                 self.outbox.send_transfers(transfers, address, now);
@@ -154,11 +158,11 @@ impl Replication {
             origins: &self.origins,
         };
         self.leases.flush(known, &mut self.outbox, now);
-        if self.leases.take_push_request() {
-            self.next_tick = now.monotonic;
+        if self.leases.take_must_push_counts() {
+            self.next_tick_at = now.monotonic;
         }
-        if self.leases.take_urgent_levels() {
-            self.process_changes_with(true, now);
+        if self.leases.take_must_push_levels() {
+            self.process_changed_rows_with(true, now);
             self.flush_urgent_rows(now);
         }
     }

@@ -28,21 +28,21 @@ impl Replication {
         let Some(peer) = peer.filter(live) else {
             return;
         };
-        let claimed = digest::claimed_version(digest, self.origins.me());
+        let claimed = digest::claimed_version(digest, self.origins.local_id());
         if let Some(origin) = self.origins.get_mut(peer) {
             origin.acknowledge(claimed);
-            origin.set_in_sync_at(self.digests.matches_local(digest).then_some(now.monotonic));
+            origin.set_digest_matched_at(self.digests.matches_local_digest(digest).then_some(now.monotonic));
         }
         self.reply_to_digest(peer, digest, now);
         let mut entries = digest.entries.iter();
         let lacks = entries
             .any(|entry| digest::lacks_versions(&entry.log, entry.confirmed, &self.origins, &self.logs));
         let origin = self.origins.get(peer);
-        let was_sent = origin.is_some_and(|origin| origin.has_recent_digest(now.monotonic));
+        let was_sent = origin.is_some_and(|origin| origin.was_digest_sent_recently(now.monotonic));
         // A node that is catching up sends requests at its own pace.
         if digest.wants_reply || lacks && !was_sent && self.is_caught_up() {
             let pages = self.digests.reply_to(digest, &self.origins, &self.logs);
-            self.send_pages(peer, &pages, now);
+            self.send_digest_pages(peer, &pages, now);
         }
     }
 
@@ -91,13 +91,13 @@ impl Replication {
 
     /// Requests the rest of a truncated reply once its frames have arrived.
     pub(super) fn continue_repair(&mut self, now: Now) {
-        if let Some((peer, log)) = self.continuations.take_ready(now.monotonic) {
+        if let Some((peer, log)) = self.continuations.take_reply_to_continue(now.monotonic) {
             let page = self.digests.page_from(&log, &self.origins, &self.logs);
-            self.send_pages(peer, &page, now);
+            self.send_digest_pages(peer, &page, now);
         }
     }
 
-    fn send_pages(&mut self, peer: OriginIndex, pages: &[Digest], now: Now) {
+    fn send_digest_pages(&mut self, peer: OriginIndex, pages: &[Digest], now: Now) {
         if let Some(origin) = self.origins.get_mut(peer)
             && let Some(address) = origin.address()
         {
@@ -108,13 +108,15 @@ impl Replication {
 
     /// Sends the digests of one tick.
     pub(super) fn exchange_digests(&mut self, now: Now) {
-        let is_receiving = self.continuations.take_has_continued();
+        let is_receiving = self.continuations.take_continuation_requested_flag();
         if self.is_leaving {
             return self.request_acknowledgments(now);
         }
         let live = self.origins.live().map(|(index, _)| index);
         // A node that batches pushes to every peer on every tick, and each push reveals the loss of the one before.
-        let is_batching = self.counters.is_batching() && self.origins.fits_fanout() && self.is_caught_up();
+        let is_batching = self.counters.is_batching_leased_hits()
+            && self.origins.fanout_covers_all_peers()
+            && self.is_caught_up();
         let fanout = self.config.digest_fanout;
         let mut peers = live.choose_multiple(&mut self.rng, if is_batching { fanout.min(1) } else { fanout });
         if !self.is_caught_up() {
@@ -124,16 +126,16 @@ impl Replication {
             return;
         }
         let pages = self.digests.next_pages(&self.origins, &self.logs, now.monotonic);
-        let is_redundant = |peer| self.digests.is_redundant(peer, now.monotonic);
+        let is_redundant = |peer| self.digests.can_skip_digest(peer, now.monotonic);
         peers.retain(|peer| !self.origins.get(*peer).is_some_and(is_redundant));
         if let Some(peer) = peers.as_slice().choose(&mut self.rng).copied() {
             let history = self
                 .digests
-                .next_history_page(&self.origins, &self.logs, now.monotonic);
-            self.send_pages(peer, &history, now);
+                .next_inactive_logs_page(&self.origins, &self.logs, now.monotonic);
+            self.send_digest_pages(peer, &history, now);
         }
         for peer in peers {
-            self.send_pages(peer, &pages, now);
+            self.send_digest_pages(peer, &pages, now);
         }
     }
 
@@ -156,7 +158,7 @@ impl Replication {
             }
         }
         for peer in peers {
-            self.send_pages(peer, &pages, now);
+            self.send_digest_pages(peer, &pages, now);
         }
     }
 
@@ -165,18 +167,18 @@ impl Replication {
         let own = self.logs.get(LOCAL).to_digest_entry(self.origins.local());
         let mut pages = self.digests.next_pages(&self.origins, &self.logs, now.monotonic);
         if pages.len() > 1 || !pages.iter().any(|page| digest::has_entry(page, &own.log)) {
-            pages = vec![digest::list_page(vec![own])];
+            pages = vec![digest::build_list_page(vec![own])];
         }
         let pages = with_reply_flag(pages);
         let live: Vec<_> = self.origins.live().map(|(index, _)| index).collect();
         for peer in live {
-            self.send_pages(peer, &pages, now);
+            self.send_digest_pages(peer, &pages, now);
         }
     }
 
     /// Sends digests to a few of the peers that have just `joined`, so that a new node hears from a handful of nodes and not
     /// from a whole large cluster at once. A node that is not contacted sends its own requests.
-    pub(super) fn greet_peers(&mut self, joined: Vec<OriginIndex>, now: Now) {
+    pub(super) fn send_digests_to_joiners(&mut self, joined: Vec<OriginIndex>, now: Now) {
         let fanout = self.config.digest_fanout.max(1);
         let others = self.origins.peer_addrs().len() - joined.len();
         let greets = others < fanout || self.rng.random_ratio(fanout as u32, others as u32);
@@ -187,12 +189,12 @@ impl Replication {
             if let Some(first) = pages.first_mut() {
                 first.wants_reply = true;
             }
-            self.send_pages(index, &pages, now);
+            self.send_digest_pages(index, &pages, now);
         }
     }
 
     /// Requests the missing ranges of logs with a gap from their owners.
-    pub(super) fn request_gaps(&mut self, now: Now) {
+    pub(super) fn request_missing_ranges(&mut self, now: Now) {
         if self.logs.poll_timeout().is_none_or(|at| at > now.monotonic) {
             return;
         }
@@ -203,13 +205,13 @@ impl Replication {
                 && let Some(address) = origin.address()
             {
                 self.outbox
-                    .send_digest(&[digest::list_page(vec![entry])], address, now);
+                    .send_digest(&[digest::build_list_page(vec![entry])], address, now);
             }
         }
     }
 
     /// Causes the rejected rows in the logs of `owners` to be resent once the table has space for them.
-    pub(super) fn repair_holes(&mut self, owners: &[OriginIndex], now: Now) {
+    pub(super) fn retry_rejected_rows(&mut self, owners: &[OriginIndex], now: Now) {
         let has_room = self.counters.live_rows() < self.counters.capacity() / 8 * 7;
         for (log, pending) in self.logs.repair_holes(owners, has_room, now) {
             self.add_unlogged_row(log, pending);

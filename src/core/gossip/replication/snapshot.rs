@@ -38,14 +38,15 @@ impl Replication {
         if is_over || window.start > now.wall.plus(self.config.max_clock_skew) {
             return false;
         }
-        let Some(found) = self.find_or_insert(&row.key, now) else {
+        let Some(found) = self.find_or_insert_row(&row.key, now) else {
             return false;
         };
         let Some(subject) = &row.subject else {
             self.counters.restore_own(found, row.count);
             // The requests of the previous process have ended.
-            if row.key.rule.companion_kind() == Some(CompanionKind::Holds)
-                && let Some(refunds) = self.find_or_insert(&row.key.companion(CompanionKind::Refunds), now)
+            if row.key.rule.companion_row_kind() == Some(CompanionKind::HeldHits)
+                && let Some(refunds) =
+                    self.find_or_insert_row(&row.key.companion(CompanionKind::Refunds), now)
             {
                 self.counters.restore_own(refunds, row.count);
             }
@@ -55,15 +56,15 @@ impl Replication {
         let (Some(subject), Some(state)) = (subject, self.rows.get_mut(found)) else {
             return false;
         };
-        let merge = state.merge(subject, row.count);
+        let merge = state.merge_peer_count(subject, row.count);
         if merge == MergeResult::Unchanged {
             return true;
         }
-        self.origins.record_merge(subject, merge);
+        self.origins.record_row_merge(subject, merge);
         let (transfers, known) = self.borrow_transfers();
-        transfers.add_peer_count(known, found, merge.increase());
+        transfers.add_peer_hits(known, found, merge.increase());
         transfers.merge_grants(known, found, subject, &row.grants);
-        self.check_holds(&row.key, subject, now);
+        self.schedule_abandoned_hold_scan(&row.key, subject, now);
         self.restored_rows.insert(found, subject, row.count);
         true
     }

@@ -15,23 +15,23 @@ use crate::table::capacity_loss::CapacityLoss;
 const SWEEP_ROWS_MAX: usize = 1 << 12;
 
 /// The tick interval while leaving, at which peers are asked how much of the local log they hold.
-const LEAVE_TICK: Duration = Duration::from_millis(20);
+const LEAVING_TICK_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Replication {
     /// Runs the periodic work of one tick, and schedules the next.
     pub(super) fn tick(&mut self, now: Now) {
         self.origins.recount_replicas(now.monotonic);
         let maintained = self.origins.next_maintenance_batch();
-        self.adopt_orphaned_rows(&maintained, now);
-        self.adopt_restored_rows(now);
+        self.inherit_orphaned_rows(&maintained, now);
+        self.publish_unreported_restored_rows(now);
         self.refund_abandoned_holds(now);
         self.push_queue.enqueue_deferred(now.monotonic, &mut self.rows);
         self.flush_dirty_rows(now);
-        self.update_batching(now);
+        self.publish_push_batching_flag(now);
         self.catch_up
             .handle_tick(&self.origins, &self.logs, now.monotonic);
         self.exchange_digests(now);
-        self.repair_holes(&maintained, now);
+        self.retry_rejected_rows(&maintained, now);
         self.logs.handle_tick(&maintained, &self.rows);
         let last_delta_at = |owner| {
             let log = self.logs.get(owner);
@@ -44,11 +44,11 @@ impl Replication {
         let losses = self.counters.losses();
         losses.add(CapacityLoss::ReplicaIgnored, self.origins.take_ignored_count());
         losses.add(CapacityLoss::FrameDropped, self.outbox.take_dropped_count());
-        self.transfers.prune_predecessors(&self.origins);
+        self.transfers.prune_inherited_replicas(&self.origins);
         let (leases, known) = self.borrow_leases();
         leases.handle_tick(known, now);
         let tick = if self.is_leaving {
-            LEAVE_TICK
+            LEAVING_TICK_INTERVAL
         } else {
             self.config.tick
         };
@@ -58,36 +58,36 @@ impl Replication {
             // Aligns the tick with the membership rounds, which use the same clock, so that one wakeup serves both.
             pause = tick - Duration::from_nanos_u128(now.monotonic.as_nanos() % tick.as_nanos().max(1));
         }
-        self.next_tick = now.monotonic + pause;
+        self.next_tick_at = now.monotonic + pause;
     }
 
     /// Adopts the unclaimed rows of dead replicas whose logs no relay has continued for a while. They come from late frames, or
     /// from a partial repair whose relay has died too.
-    fn adopt_orphaned_rows(&mut self, logs: &[OriginIndex], now: Now) {
+    fn inherit_orphaned_rows(&mut self, logs: &[OriginIndex], now: Now) {
         for &log in logs.iter().filter(|log| **log != LOCAL) {
             let is_live = self.origins.get(log).is_some_and(Origin::is_live);
             if !is_live && self.logs.get(log).is_orphaned(now.monotonic) {
-                self.adopt_unclaimed_rows(log);
+                self.inherit_unconfirmed_rows(log);
             }
         }
     }
 
     /// Adds the restored rows that no peer has reported to the local log. Their replicas are dead, and this node may have the
     /// only copy.
-    pub(super) fn adopt_restored_rows(&mut self, now: Now) {
+    pub(super) fn publish_unreported_restored_rows(&mut self, now: Now) {
         let is_caught_up = self.is_caught_up();
         let restored = &mut self.restored_rows;
-        for (row, subject) in restored.take_unreported(is_caught_up, self.is_leaving, now.monotonic) {
+        for (row, subject) in restored.take_unreported_rows(is_caught_up, self.is_leaving, now.monotonic) {
             let is_live = self.origins.get(subject).is_none_or(Origin::is_live);
             if !is_live {
-                self.adopt_row(row, subject);
+                self.inherit_dead_replica_row(row, subject);
             }
         }
     }
 
     /// Queues the unsent hits of ended windows and of rows that may no longer be held back, and removes the rows whose grace
     /// period is over.
-    pub(super) fn sweep_rows(&mut self, now: Now) {
+    pub(super) fn sweep_ended_rows(&mut self, now: Now) {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
         let ended = self.rows.take_ended_rows(now.wall, SWEEP_ROWS_MAX);
@@ -117,8 +117,8 @@ impl Replication {
             self.counters.forget(row);
         }
         self.drop_future_rows(now);
-        self.has_backlog = self.rows.has_backlog(now.wall, expired, is_retained);
-        if !self.has_backlog {
+        self.has_unfinished_work = self.rows.has_rows_to_sweep(now.wall, expired, is_retained);
+        if !self.has_unfinished_work {
             self.audit.retain_rules(|rule| counters.has_rule(rule));
             self.audit.update_report(expired);
         }
@@ -126,7 +126,7 @@ impl Replication {
 
     /// Incrementally removes the rows of windows that have not started yet, after the wall clock was set back.
     fn drop_future_rows(&mut self, now: Now) {
-        let Some(from) = self.clock_monitor.purge_cursor(now.monotonic) else {
+        let Some(from) = self.clock_monitor.row_purge_cursor(now.monotonic) else {
             return;
         };
         let begun_by = now.wall.plus(self.config.max_clock_skew);
@@ -143,6 +143,6 @@ impl Replication {
                 self.drop_row(row);
             }
         }
-        self.clock_monitor.set_purge_cursor(next);
+        self.clock_monitor.set_row_purge_cursor(next);
     }
 }

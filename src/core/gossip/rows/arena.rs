@@ -9,7 +9,7 @@ const CHUNK_LEN: usize = 4096;
 #[derive(Debug, Default)]
 pub(crate) struct RowArena {
     chunks: Vec<Vec<RowState>>,
-    vacant: Vec<u32>,
+    vacant_indices: Vec<u32>,
     len: usize,
 }
 
@@ -32,7 +32,7 @@ impl RowArena {
     /// Stores `state` and returns its index.
     pub(crate) fn insert(&mut self, state: RowState) -> u32 {
         self.len += 1;
-        if let Some(index) = self.vacant.pop() {
+        if let Some(index) = self.vacant_indices.pop() {
             if let Some(vacancy) = self.get_mut(index) {
                 *vacancy = state;
             }
@@ -50,7 +50,7 @@ impl RowArena {
     /// Removes and returns the state at `index`. The index may then be reused.
     pub(crate) fn remove(&mut self, index: u32) -> Option<RowState> {
         let state = std::mem::take(self.get_mut(index)?);
-        self.vacant.push(index);
+        self.vacant_indices.push(index);
         self.len -= 1;
         if self.len == 0 {
             // Frees the memory of a past peak once the arena is empty.

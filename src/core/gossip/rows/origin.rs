@@ -27,19 +27,19 @@ pub(crate) const EVICTED_COUNT_ORIGIN: OriginIndex = OriginIndex(u16::MAX);
 pub(crate) const ORIGINS_MAX: usize = 1 << 15;
 
 /// The part of [`ORIGINS_MAX`] that is reserved for live members: twice the largest cluster.
-const RESERVED_FOR_MEMBERS: usize = 2_048;
+const ORIGINS_RESERVED_FOR_MEMBERS: usize = 2_048;
 
 /// A dead replica is part of every round of repair for this long. Its log rarely changes afterwards.
-const ACTIVE_AFTER_DEATH: Duration = Duration::from_secs(60);
+const DEAD_REPLICA_REPAIR_PERIOD: Duration = Duration::from_secs(60);
 
 /// The maximum number of inactive replicas that one tick maintains.
-const INACTIVE_REPLICAS_PER_TICK: usize = 128;
+const INACTIVE_REPLICA_CHECKS_PER_TICK: usize = 128;
 
 /// How long a dead replica without rows is remembered, so that a late frame finds it.
-const FORGET_AFTER: Duration = Duration::from_secs(60);
+const DEAD_REPLICA_RETENTION: Duration = Duration::from_secs(60);
 
 /// A dead replica still counts as sharing the limit for this long, because it may only be slow.
-const SHARING_AFTER_DEATH: Duration = Duration::from_secs(10);
+const DEAD_REPLICA_SHARE_RETENTION: Duration = Duration::from_secs(10);
 
 /// Two buckets of this length hold the clock offset samples.
 const CLOCK_SAMPLE_PERIOD: Duration = Duration::from_secs(10);
@@ -53,7 +53,7 @@ const DIGEST_INTERVAL_MIN: Duration = Duration::from_millis(10);
 pub(crate) struct Origin {
     id: ReplicaId,
     /// The hash of the replica ID, which identifies the replica in grants.
-    hash: u64,
+    id_hash: u64,
     /// The replica's address; `None` unless it is live.
     address: Option<SocketAddr>,
     live_until: Option<Duration>,
@@ -62,28 +62,28 @@ pub(crate) struct Origin {
     /// The number of rows with a count from this replica.
     row_count: usize,
     /// The number of rows from this replica that were rejected.
-    rejected_rows: u64,
+    rejected_row_count: u64,
     /// The version of the local log that the replica has acknowledged in a digest.
     acknowledged_version: Version,
     digest_sent_at: Option<Duration>,
     /// The arrival time of the replica's last digest, if it equaled this node's.
-    in_sync_at: Option<Duration>,
+    digest_matched_at: Option<Duration>,
 }
 
 impl Origin {
     fn new(id: ReplicaId) -> Self {
         Self {
-            hash: replica_hash(&id),
+            id_hash: replica_hash(&id),
             id,
             address: None,
             live_until: None,
             last_frame_at: None,
             clock_offset: ClockOffset::default(),
             row_count: 0,
-            rejected_rows: 0,
+            rejected_row_count: 0,
             acknowledged_version: 0,
             digest_sent_at: None,
-            in_sync_at: None,
+            digest_matched_at: None,
         }
     }
 
@@ -92,8 +92,8 @@ impl Origin {
     }
 
     /// Returns the hash that identifies the replica in grants.
-    pub(crate) fn hash(&self) -> u64 {
-        self.hash
+    pub(crate) fn id_hash(&self) -> u64 {
+        self.id_hash
     }
 
     /// Returns the replica's address, or `None` unless it is live.
@@ -122,8 +122,8 @@ impl Origin {
     }
 
     /// Returns the number of rows from this replica that were rejected.
-    pub(crate) fn rejected_rows(&self) -> u64 {
-        self.rejected_rows
+    pub(crate) fn rejected_row_count(&self) -> u64 {
+        self.rejected_row_count
     }
 
     /// Returns the version of the local log that the replica has acknowledged in a digest.
@@ -142,17 +142,17 @@ impl Origin {
     }
 
     /// Returns the arrival time of the replica's last digest, if it equaled this node's.
-    pub(crate) fn in_sync_at(&self) -> Option<Duration> {
-        self.in_sync_at
+    pub(crate) fn digest_matched_at(&self) -> Option<Duration> {
+        self.digest_matched_at
     }
 
-    pub(crate) fn set_in_sync_at(&mut self, at: Option<Duration>) {
-        self.in_sync_at = at;
+    pub(crate) fn set_digest_matched_at(&mut self, at: Option<Duration>) {
+        self.digest_matched_at = at;
     }
 
     /// Counts a rejected row from this replica.
-    pub(crate) fn record_rejection(&mut self) {
-        self.rejected_rows += 1;
+    pub(crate) fn record_rejected_row(&mut self) {
+        self.rejected_row_count += 1;
     }
 
     /// Records that the replica was sent a digest at `now`.
@@ -161,7 +161,7 @@ impl Origin {
     }
 
     /// Returns whether the replica was sent a digest so recently that another would be redundant.
-    pub(crate) fn has_recent_digest(&self, now: Duration) -> bool {
+    pub(crate) fn was_digest_sent_recently(&self, now: Duration) -> bool {
         self.digest_sent_at
             .is_some_and(|at| at + DIGEST_INTERVAL_MIN > now)
     }
@@ -171,18 +171,21 @@ impl Origin {
 /// smaller, so the largest recent sample is the closest (the clock filter of NTP, RFC 5905 §10).
 #[derive(Clone, Copy, Debug, Default)]
 struct ClockOffset {
-    bucket: u64,
+    sample_period_index: u64,
     current: Option<i64>,
-    previous: Option<i64>,
+    previous_period_offset_ms: Option<i64>,
 }
 
 impl ClockOffset {
     /// Adds a sample from the timestamp `sent_at` in a peer's frame.
-    fn sample(&mut self, sent_at: UnixMillis, now: Now) {
+    fn add_sample(&mut self, sent_at: UnixMillis, now: Now) {
         let bucket = now.monotonic.as_secs() / CLOCK_SAMPLE_PERIOD.as_secs();
-        if bucket != self.bucket {
-            self.previous = self.current.take().filter(|_| bucket == self.bucket + 1);
-            self.bucket = bucket;
+        if bucket != self.sample_period_index {
+            self.previous_period_offset_ms = self
+                .current
+                .take()
+                .filter(|_| bucket == self.sample_period_index + 1);
+            self.sample_period_index = bucket;
         }
         let ahead = i128::from(sent_at.0) - i128::from(now.wall.0);
         let ahead = i64::try_from(ahead).unwrap_or(if ahead > 0 { i64::MAX } else { i64::MIN });
@@ -191,7 +194,7 @@ impl ClockOffset {
 
     /// Returns how many milliseconds the peer's clock is ahead.
     fn millis(self) -> Option<i64> {
-        self.current.max(self.previous)
+        self.current.max(self.previous_period_offset_ms)
     }
 }
 
@@ -209,21 +212,21 @@ pub(crate) struct MemberDiff {
 pub(crate) struct Origins {
     slots: Vec<Option<Origin>>,
     by_id: BTreeMap<ReplicaId, OriginIndex>,
-    vacant: Vec<OriginIndex>,
-    /// This node, the live replicas and those that died within [`ACTIVE_AFTER_DEATH`], in the order of IDs. The work of a
+    vacant_indices: Vec<OriginIndex>,
+    /// This node, the live replicas and those that died within [`DEAD_REPLICA_REPAIR_PERIOD`], in the order of IDs. The work of a
     /// tick is in proportion to these, however many replicas have died before.
-    active: Vec<OriginIndex>,
+    active_replicas: Vec<OriginIndex>,
     /// The slot at which [`Origins::next_maintenance_batch`] continues.
     maintenance_cursor: usize,
     /// The number of times that a replica was ignored because the registry was full, since [`Origins::take_ignored_count`].
-    ignored_replicas: u64,
+    ignored_replica_count: u64,
     /// The addresses of all live peers, and of the subset that nonurgent changes are pushed to.
     peer_addrs: Arc<[SocketAddr]>,
     push_addrs: Arc<[SocketAddr]>,
     push_fanout: usize,
     /// How many replicas share the limits, as of the last time they were counted.
-    sharing_replicas: u32,
-    min_replicas: u32,
+    limit_sharing_replica_count: u32,
+    replica_count_min: u32,
 }
 
 impl Origins {
@@ -232,15 +235,15 @@ impl Origins {
         Self {
             by_id: BTreeMap::from([(me.clone(), LOCAL)]),
             slots: vec![Some(Origin::new(me))],
-            vacant: Vec::new(),
-            active: vec![LOCAL],
+            vacant_indices: Vec::new(),
+            active_replicas: vec![LOCAL],
             maintenance_cursor: 0,
-            ignored_replicas: 0,
+            ignored_replica_count: 0,
             peer_addrs: Arc::from([]),
             push_addrs: Arc::from([]),
             push_fanout: config.push_fanout,
-            sharing_replicas: 1,
-            min_replicas: config.min_replicas,
+            limit_sharing_replica_count: 1,
+            replica_count_min: config.min_replicas,
         }
     }
 
@@ -252,7 +255,7 @@ impl Origins {
     ) -> MemberDiff {
         let living: BTreeMap<&ReplicaId, SocketAddr> = live.iter().map(|(id, at)| (id, *at)).collect();
         let mut diff = MemberDiff::default();
-        let mut active = std::mem::take(&mut self.active);
+        let mut active = std::mem::take(&mut self.active_replicas);
         for &index in &active {
             let Some(origin) = self.get_mut(index) else {
                 continue;
@@ -277,7 +280,7 @@ impl Origins {
         active.extend(&diff.joined);
         active.sort_unstable_by_key(|index| self.get(*index).map(Origin::id));
         active.dedup();
-        self.active = active;
+        self.active_replicas = active;
         self.peer_addrs = self.live().filter_map(|(_, origin)| origin.address).collect();
         self.push_addrs = self.choose_push_addrs();
         diff
@@ -287,7 +290,7 @@ impl Origins {
     /// while they live, so they hold the local log without gaps. Each node ranks its peers differently, so the pushes of all
     /// nodes form a random graph.
     fn choose_push_addrs(&self) -> Arc<[SocketAddr]> {
-        let me = &self.me().node;
+        let me = &self.local_id().node;
         let ranked = self.live().filter_map(|(_, origin)| {
             let mut hasher = SipHasher24::new();
             (me.as_str(), origin.id.node.as_str()).hash(&mut hasher);
@@ -315,12 +318,12 @@ impl Origins {
     }
 
     /// Returns the number of live peers divided by the push fanout, rounded down.
-    pub(crate) fn fanout_ratio(&self) -> u32 {
+    pub(crate) fn peers_to_fanout_ratio(&self) -> u32 {
         u32::try_from(self.peer_addrs.len() / self.push_fanout.max(1)).unwrap_or(u32::MAX)
     }
 
     /// Returns whether the push fanout covers all live peers.
-    pub(crate) fn fits_fanout(&self) -> bool {
+    pub(crate) fn fanout_covers_all_peers(&self) -> bool {
         self.peer_addrs.len() <= self.push_fanout
     }
 
@@ -328,21 +331,21 @@ impl Origins {
     pub(crate) fn recount_replicas(&mut self, now: Duration) {
         let lived_within =
             |origin: &Origin, time| origin.is_live() || origin.live_until.is_some_and(|at| at + time > now);
-        let mut active = std::mem::take(&mut self.active);
+        let mut active = std::mem::take(&mut self.active_replicas);
         active.retain(|index| {
             let origin = self.get(*index);
-            *index == LOCAL || origin.is_some_and(|origin| lived_within(origin, ACTIVE_AFTER_DEATH))
+            *index == LOCAL || origin.is_some_and(|origin| lived_within(origin, DEAD_REPLICA_REPAIR_PERIOD))
         });
-        self.active = active;
+        self.active_replicas = active;
         let others = self
-            .active()
-            .filter(|(_, origin)| lived_within(origin, SHARING_AFTER_DEATH));
-        self.sharing_replicas = u32::try_from(1 + others.count()).unwrap_or(u32::MAX);
+            .active_replicas()
+            .filter(|(_, origin)| lived_within(origin, DEAD_REPLICA_SHARE_RETENTION));
+        self.limit_sharing_replica_count = u32::try_from(1 + others.count()).unwrap_or(u32::MAX);
     }
 
     /// Returns the number of replicas that share the limits as last counted, and at least the configured minimum.
-    pub(crate) fn replicas(&self) -> u32 {
-        self.sharing_replicas.max(self.min_replicas)
+    pub(crate) fn effective_replica_count(&self) -> u32 {
+        self.limit_sharing_replica_count.max(self.replica_count_min)
     }
 
     pub(crate) fn index_of(&self, id: &ReplicaId) -> Option<OriginIndex> {
@@ -360,7 +363,7 @@ impl Origins {
         if let Some(origin) = self.get_mut(sender) {
             origin.last_frame_at = Some(now.monotonic);
             if let Some(sent_at) = sent_at {
-                origin.clock_offset.sample(sent_at, now);
+                origin.clock_offset.add_sample(sent_at, now);
             }
         }
         Some(sender)
@@ -368,7 +371,7 @@ impl Origins {
 
     /// Returns the index of a replica that a frame names, adding it if necessary. Returns `None` if the registry is full.
     pub(crate) fn register(&mut self, id: &ReplicaId) -> Option<OriginIndex> {
-        self.index_or_insert(id, ORIGINS_MAX - RESERVED_FOR_MEMBERS)
+        self.index_or_insert(id, ORIGINS_MAX - ORIGINS_RESERVED_FOR_MEMBERS)
     }
 
     fn index_or_insert(&mut self, id: &ReplicaId, max: usize) -> Option<OriginIndex> {
@@ -376,10 +379,10 @@ impl Origins {
             return Some(index);
         }
         if self.by_id.len() >= max {
-            self.ignored_replicas += 1;
+            self.ignored_replica_count += 1;
             return None;
         }
-        let index = match self.vacant.pop() {
+        let index = match self.vacant_indices.pop() {
             Some(index) => index,
             None => OriginIndex(u16::try_from(self.slots.len()).ok()?),
         };
@@ -394,7 +397,7 @@ impl Origins {
 
     /// Returns how often a replica was ignored because the registry was full, since the last call.
     pub(crate) fn take_ignored_count(&mut self) -> u64 {
-        std::mem::take(&mut self.ignored_replicas)
+        std::mem::take(&mut self.ignored_replica_count)
     }
 
     pub(crate) fn get(&self, index: OriginIndex) -> Option<&Origin> {
@@ -412,32 +415,32 @@ impl Origins {
     }
 
     /// Returns the ID of this replica.
-    pub(crate) fn me(&self) -> &ReplicaId {
+    pub(crate) fn local_id(&self) -> &ReplicaId {
         &self.local().id
     }
 
     /// This node, the live replicas and the recently dead, in the order of IDs.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
-        self.active
+    pub(crate) fn active_replicas(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
+        self.active_replicas
             .iter()
             .filter_map(|index| Some((*index, self.get(*index)?)))
     }
 
-    /// Returns the number of replicas that are known but not [`Origins::active`].
+    /// Returns the number of replicas that are known but not [`Origins::active_replicas`].
     pub(crate) fn inactive_count(&self) -> usize {
-        self.by_id.len() - self.active.len()
+        self.by_id.len() - self.active_replicas.len()
     }
 
     /// Returns the replicas to maintain in this tick: the active ones, and some of the others, round robin.
     pub(crate) fn next_maintenance_batch(&mut self) -> Vec<OriginIndex> {
         let from = self.maintenance_cursor;
-        let to = self.slots.len().min(from + INACTIVE_REPLICAS_PER_TICK);
+        let to = self.slots.len().min(from + INACTIVE_REPLICA_CHECKS_PER_TICK);
         self.maintenance_cursor = to % self.slots.len();
         let in_turn = (from..to)
             .filter_map(|at| u16::try_from(at).ok())
             .map(OriginIndex);
         let mut maintained: Vec<_> = in_turn.filter(|index| self.get(*index).is_some()).collect();
-        maintained.extend(&self.active);
+        maintained.extend(&self.active_replicas);
         maintained.sort_unstable();
         maintained.dedup();
         maintained
@@ -465,11 +468,11 @@ impl Origins {
 
     /// Returns the live peers.
     pub(crate) fn live(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
-        self.active().filter(|(_, origin)| origin.is_live())
+        self.active_replicas().filter(|(_, origin)| origin.is_live())
     }
 
     /// Increments the row count of `subject` if `merge` added its first count to a row.
-    pub(crate) fn record_merge(&mut self, subject: OriginIndex, merge: MergeResult) {
+    pub(crate) fn record_row_merge(&mut self, subject: OriginIndex, merge: MergeResult) {
         if matches!(merge, MergeResult::New(_))
             && let Some(origin) = self.get_mut(subject)
         {
@@ -478,7 +481,7 @@ impl Origins {
     }
 
     /// Decrements the row count of each replica that had a count in the `removed` row.
-    pub(crate) fn record_removal(&mut self, removed: &RowState) {
+    pub(crate) fn record_row_removal(&mut self, removed: &RowState) {
         for peer in removed.peers() {
             if let Some(origin) = self.get_mut(peer.origin()) {
                 origin.row_count = origin.row_count.saturating_sub(1);
@@ -496,7 +499,7 @@ impl Origins {
     ) -> Vec<OriginIndex> {
         let is_expired = |index, origin: &Origin| {
             let heard = origin.live_until.max(origin.last_frame_at).unwrap_or_default();
-            let is_over = |delta_at: Duration| delta_at.max(heard) + FORGET_AFTER < now;
+            let is_over = |delta_at: Duration| delta_at.max(heard) + DEAD_REPLICA_RETENTION < now;
             !origin.is_live() && origin.row_count == 0 && last_delta_at(index).is_some_and(is_over)
         };
         let mut expired = Vec::new();
@@ -507,8 +510,8 @@ impl Origins {
                 expired.push(index);
             }
         }
-        self.active.retain(|index| !expired.contains(index));
-        self.vacant.extend(&expired);
+        self.active_replicas.retain(|index| !expired.contains(index));
+        self.vacant_indices.extend(&expired);
         expired
     }
 }
@@ -518,7 +521,7 @@ mod tests {
     use super::*;
     use crate::replica::Generation;
 
-    fn replica(generation: u64) -> ReplicaId {
+    fn build_replica_id(generation: u64) -> ReplicaId {
         ReplicaId {
             node: "n0".parse().expect("a valid id"),
             generation: Generation(generation),
@@ -527,34 +530,34 @@ mod tests {
 
     #[test]
     fn former_replicas_leave_room_for_members_and_each_bound_is_counted() {
-        let mut origins = Origins::new(replica(0), &ReplicationConfig::default());
-        let former = (ORIGINS_MAX - RESERVED_FOR_MEMBERS) as u64;
-        assert!((1..former).all(|generation| origins.register(&replica(generation)).is_some()));
+        let mut origins = Origins::new(build_replica_id(0), &ReplicationConfig::default());
+        let former = (ORIGINS_MAX - ORIGINS_RESERVED_FOR_MEMBERS) as u64;
+        assert!((1..former).all(|generation| origins.register(&build_replica_id(generation)).is_some()));
         assert_eq!(origins.take_ignored_count(), 0);
-        assert_eq!(origins.register(&replica(former)), None);
+        assert_eq!(origins.register(&build_replica_id(former)), None);
         assert_eq!(origins.take_ignored_count(), 1);
 
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let members: Vec<_> = (former..=ORIGINS_MAX as u64)
-            .map(|at| (replica(at), address))
+            .map(|at| (build_replica_id(at), address))
             .collect();
         let fresh = origins.handle_membership(&members, Duration::ZERO).joined;
         assert_eq!(
             (fresh.len(), origins.take_ignored_count()),
-            (RESERVED_FOR_MEMBERS, 1)
+            (ORIGINS_RESERVED_FOR_MEMBERS, 1)
         );
     }
 
     #[test]
     fn dead_replicas_are_maintained_in_turn_and_their_places_serve_again() {
-        let mut origins = Origins::new(replica(0), &ReplicationConfig::default());
-        (1..1_000).for_each(|generation| _ = origins.register(&replica(generation)));
-        for _ in 0..1_000_usize.div_ceil(INACTIVE_REPLICAS_PER_TICK) {
+        let mut origins = Origins::new(build_replica_id(0), &ReplicationConfig::default());
+        (1..1_000).for_each(|generation| _ = origins.register(&build_replica_id(generation)));
+        for _ in 0..1_000_usize.div_ceil(INACTIVE_REPLICA_CHECKS_PER_TICK) {
             let maintained = origins.next_maintenance_batch();
-            assert!(maintained.len() <= INACTIVE_REPLICAS_PER_TICK + 1);
-            origins.remove_expired(&maintained, 2 * FORGET_AFTER, |_| Some(Duration::ZERO));
+            assert!(maintained.len() <= INACTIVE_REPLICA_CHECKS_PER_TICK + 1);
+            origins.remove_expired(&maintained, 2 * DEAD_REPLICA_RETENTION, |_| Some(Duration::ZERO));
         }
         assert_eq!(origins.inactive_count(), 0);
-        assert!(origins.register(&replica(1_000)).unwrap().0 < 1_000);
+        assert!(origins.register(&build_replica_id(1_000)).unwrap().0 < 1_000);
     }
 }

@@ -13,39 +13,39 @@ use crate::table::RowRef;
 /// The count and the peer index share a word: with a million keys and three nodes, each word of a row costs 16 MB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerRow {
-    packed: u64,
+    packed_count_and_origin: u64,
     version: Version,
 }
 
-/// The flag in [`PeerRow::packed`] that marks an adopted count. It is cleared when the count rises.
-const ADOPTED_FLAG: u64 = 1 << 15;
-const ORIGIN_MASK: u64 = ADOPTED_FLAG - 1;
+/// The flag in [`PeerRow::packed_count_and_origin`] that marks an adopted count. It is cleared when the count rises.
+const INHERITED_COUNT_FLAG: u64 = 1 << 15;
+const ORIGIN_MASK: u64 = INHERITED_COUNT_FLAG - 1;
 const _: () = assert!(ORIGINS_MAX <= 1 << 15, "an origin fits beside the mark");
 
 impl PeerRow {
     fn new(origin: OriginIndex, count: u64) -> Self {
         Self {
-            packed: count << 16 | u64::from(origin.0),
+            packed_count_and_origin: count << 16 | u64::from(origin.0),
             version: 0,
         }
     }
 
     pub(crate) fn origin(self) -> OriginIndex {
-        OriginIndex((self.packed & ORIGIN_MASK) as u16)
+        OriginIndex((self.packed_count_and_origin & ORIGIN_MASK) as u16)
     }
 
     /// Returns whether this count of a dead replica was adopted into the local log.
-    pub(crate) fn is_adopted(self) -> bool {
-        self.packed & ADOPTED_FLAG != 0
+    pub(crate) fn is_in_local_log(self) -> bool {
+        self.packed_count_and_origin & INHERITED_COUNT_FLAG != 0
     }
 
     /// Marks this count as adopted into the local log.
-    pub(crate) fn set_adopted(&mut self) {
-        self.packed |= ADOPTED_FLAG;
+    pub(crate) fn mark_in_local_log(&mut self) {
+        self.packed_count_and_origin |= INHERITED_COUNT_FLAG;
     }
 
     pub(crate) fn count(self) -> u64 {
-        self.packed >> 16
+        self.packed_count_and_origin >> 16
     }
 
     /// Returns the row's newest confirmed version in the peer's log, or 0 if it has none.
@@ -62,7 +62,7 @@ impl PeerRow {
 /// The replication state of one row.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RowState {
-    epoch: u32,
+    slot_epoch: u32,
     /// Whether the row is queued for the next tick.
     is_dirty: bool,
     /// Whether the row is queued for an urgent push.
@@ -81,7 +81,7 @@ impl RowState {
     /// Creates the empty state of `row`.
     pub(crate) fn new(row: RowRef, window_end: UnixMillis) -> Self {
         Self {
-            epoch: row.epoch,
+            slot_epoch: row.epoch,
             window_end,
             ..Self::default()
         }
@@ -89,14 +89,14 @@ impl RowState {
 
     /// Returns whether this is the state of `row`, and not of another row that uses the same slot.
     pub(crate) fn belongs_to(&self, row: RowRef) -> bool {
-        self.epoch == row.epoch
+        self.slot_epoch == row.epoch
     }
 
     /// Returns a reference to the row that this state belongs to, given its `slot`.
     pub(crate) fn row_ref(&self, slot: u32) -> RowRef {
         RowRef {
             slot,
-            epoch: self.epoch,
+            epoch: self.slot_epoch,
         }
     }
 
@@ -135,7 +135,7 @@ impl RowState {
     }
 
     /// Clears the urgent and dirty flags.
-    pub(crate) fn clear_queued(&mut self) {
+    pub(crate) fn clear_push_flags(&mut self) {
         (self.needs_urgent_push, self.is_dirty) = (false, false);
     }
 
@@ -146,22 +146,22 @@ impl RowState {
 
     /// Returns the count of `origin` in this row.
     pub(crate) fn peer(&self, origin: OriginIndex) -> Option<&PeerRow> {
-        self.peers.get(self.position(origin).ok()?)
+        self.peers.get(self.search_peer_index(origin).ok()?)
     }
 
     /// Returns the count of `origin` in this row for modification.
     pub(crate) fn peer_mut(&mut self, origin: OriginIndex) -> Option<&mut PeerRow> {
-        let at = self.position(origin).ok()?;
+        let at = self.search_peer_index(origin).ok()?;
         self.peers.get_mut(at)
     }
 
-    fn position(&self, origin: OriginIndex) -> Result<usize, usize> {
+    fn search_peer_index(&self, origin: OriginIndex) -> Result<usize, usize> {
         self.peers.binary_search_by_key(&origin, |peer| peer.origin())
     }
 
     /// Merges a peer's count by pointwise maximum, like `crdts::GCounter`, and returns what changed.
-    pub(crate) fn merge(&mut self, origin: OriginIndex, count: u64) -> MergeResult {
-        let peer = match self.position(origin) {
+    pub(crate) fn merge_peer_count(&mut self, origin: OriginIndex, count: u64) -> MergeResult {
+        let peer = match self.search_peer_index(origin) {
             Ok(at) => &mut self.peers[at],
             Err(at) => {
                 self.peers.insert(at, PeerRow::new(origin, count));
@@ -172,12 +172,12 @@ impl RowState {
             return MergeResult::Unchanged;
         }
         let increase = count - peer.count();
-        peer.packed = PeerRow::new(origin, count).packed;
+        peer.packed_count_and_origin = PeerRow::new(origin, count).packed_count_and_origin;
         MergeResult::Raised(increase)
     }
 
     /// The sum of the peers' counts.
-    pub(crate) fn peers_sum(&self) -> u64 {
+    pub(crate) fn peer_counts_sum(&self) -> u64 {
         self.peers
             .iter()
             .fold(0, |sum: u64, peer| sum.saturating_add(peer.count()))
@@ -224,11 +224,11 @@ mod tests {
                 let mut heard = GCounter::new();
                 heard.apply(Dot::new(peer, count));
                 textbook.merge(heard);
-                let sum = row.peers_sum();
-                let merge = row.merge(OriginIndex(peer), count);
-                prop_assert_eq!(sum + merge.increase(), row.peers_sum());
+                let sum = row.peer_counts_sum();
+                let merge = row.merge_peer_count(OriginIndex(peer), count);
+                prop_assert_eq!(sum + merge.increase(), row.peer_counts_sum());
                 prop_assert_eq!(merge == MergeResult::Unchanged, textbook == before);
-                prop_assert_eq!(row.peers_sum().to_string(), textbook.read().to_string());
+                prop_assert_eq!(row.peer_counts_sum().to_string(), textbook.read().to_string());
             }
         }
     }

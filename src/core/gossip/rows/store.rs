@@ -26,9 +26,9 @@ pub(crate) struct RowStore {
 struct WindowRows {
     slots: Vec<u32>,
     /// The number of slots that were processed since the window ended.
-    visited_slots: usize,
+    visited_slot_count: usize,
     /// The number of slots whose row has been removed.
-    vacant_slots: usize,
+    vacant_slot_count: usize,
 }
 
 /// The number of vacant slots that a window may list before a purge is worthwhile.
@@ -41,7 +41,7 @@ impl RowStore {
     }
 
     /// Returns the number of indexed windows, and the total number of slots listed under them.
-    pub(crate) fn window_sizes(&self) -> (usize, usize) {
+    pub(crate) fn window_and_slot_counts(&self) -> (usize, usize) {
         let lengths = self.windows.values().map(|rows| rows.slots.len());
         (self.windows.len(), lengths.sum())
     }
@@ -68,7 +68,7 @@ impl RowStore {
 
     /// Returns the row that a log entry refers to, unless another row has taken its slot.
     pub(crate) fn by_entry(&self, entry: LogEntry) -> Option<(RowRef, &RowState)> {
-        self.by_slot(entry.slot())
+        self.by_slot(entry.table_slot())
             .filter(|(row, _)| entry.refers_to(*row))
     }
 
@@ -113,12 +113,12 @@ impl RowStore {
         let Some(rows) = self.windows.get_mut(&window_end) else {
             return;
         };
-        rows.vacant_slots += 1;
-        if rows.vacant_slots < VACANT_SLOTS_MAX.max(rows.slots.len() / 2) {
+        rows.vacant_slot_count += 1;
+        if rows.vacant_slot_count < VACANT_SLOTS_MAX.max(rows.slots.len() / 2) {
             return;
         }
         // All rows of an ended window are processed again, because late rows are added and removed there too.
-        (rows.vacant_slots, rows.visited_slots) = (0, 0);
+        (rows.vacant_slot_count, rows.visited_slot_count) = (0, 0);
         let mut slots = std::mem::take(&mut rows.slots);
         slots.sort_unstable();
         slots.dedup();
@@ -140,7 +140,7 @@ impl RowStore {
     }
 
     /// Starts a rescan of all rows.
-    pub(crate) fn rescan_all(&mut self) {
+    pub(crate) fn start_rescan(&mut self) {
         self.rescan_cursor = self.arena_indices.len();
     }
 
@@ -155,11 +155,11 @@ impl RowStore {
     pub(crate) fn take_ended_rows(&mut self, now: UnixMillis, max: usize) -> Vec<RowRef> {
         let mut ended = Vec::new();
         for (end, rows) in self.windows.range_mut(..=now) {
-            let unvisited = rows.slots.len().saturating_sub(rows.visited_slots);
+            let unvisited = rows.slots.len().saturating_sub(rows.visited_slot_count);
             let take = unvisited.min(max - ended.len());
-            let slots = rows.slots.iter().skip(rows.visited_slots).take(take);
+            let slots = rows.slots.iter().skip(rows.visited_slot_count).take(take);
             ended.extend(slots.map(|slot| (*slot, *end)));
-            rows.visited_slots += take;
+            rows.visited_slot_count += take;
             if ended.len() >= max {
                 break;
             }
@@ -205,7 +205,7 @@ impl RowStore {
     }
 
     /// Returns whether any of the `take_…` methods has more rows to return.
-    pub(crate) fn has_backlog(
+    pub(crate) fn has_rows_to_sweep(
         &self,
         ended: UnixMillis,
         expired: UnixMillis,
@@ -214,7 +214,7 @@ impl RowStore {
         let mut windows = self.windows.range(..=ended);
         self.rescan_cursor > 0
             || windows.any(|(end, rows)| {
-                *end <= expired && !is_retained(*end) || rows.visited_slots < rows.slots.len()
+                *end <= expired && !is_retained(*end) || rows.visited_slot_count < rows.slots.len()
             })
     }
 

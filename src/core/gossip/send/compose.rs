@@ -23,8 +23,8 @@ pub(crate) struct SizedDelta {
 /// Splits one range of a log into deltas.
 pub(crate) struct DeltaBuilder<'a> {
     state: StateView<'a>,
-    owner: OriginIndex,
-    owner_id: &'a ReplicaId,
+    log_owner: OriginIndex,
+    log_owner_id: &'a ReplicaId,
     log: &'a ReplicaLog,
     /// The bytes available for the rows of a delta, and the bytes of its header.
     row_bytes_max: usize,
@@ -35,8 +35,8 @@ pub(crate) struct DeltaBuilder<'a> {
     /// The delta under construction: its rows, their indices by slot and subject, and their groups.
     rows: Vec<DeltaRow>,
     row_indices: HashMap<(u32, OriginIndex), usize>,
-    groups: SmallVec<[(OriginIndex, u64, UnixMillis); 8]>,
-    bytes: usize,
+    row_group_keys: SmallVec<[(OriginIndex, u64, UnixMillis); 8]>,
+    current_delta_bytes: usize,
     deltas: Vec<SizedDelta>,
 }
 
@@ -44,11 +44,11 @@ impl<'a> DeltaBuilder<'a> {
     /// Creates a builder for the log of `owner` and frames with `bytes_max` bytes for deltas; `None` if `owner` is unknown.
     pub(crate) fn new(parts: StateView<'a>, owner: OriginIndex, bytes_max: usize) -> Option<Self> {
         let owner_id = parts.origins.get(owner)?.id();
-        let overhead = codec::delta_bytes(owner_id);
+        let overhead = codec::delta_overhead_bytes(owner_id);
         Some(Self {
             state: parts,
-            owner,
-            owner_id,
+            log_owner: owner,
+            log_owner_id: owner_id,
             log: parts.logs.get(owner),
             row_bytes_max: bytes_max.saturating_sub(overhead),
             header_bytes: overhead,
@@ -56,8 +56,8 @@ impl<'a> DeltaBuilder<'a> {
             to_version: 0,
             rows: Vec::new(),
             row_indices: HashMap::new(),
-            groups: SmallVec::new(),
-            bytes: 0,
+            row_group_keys: SmallVec::new(),
+            current_delta_bytes: 0,
             deltas: Vec::new(),
         })
     }
@@ -85,16 +85,16 @@ impl<'a> DeltaBuilder<'a> {
             let Some(view) = parts.counters.view(row) else {
                 continue;
             };
-            let peer_count = state.peer(entry.subject()).map(|peer| peer.count());
-            let count = if entry.subject() == LOCAL {
+            let peer_count = state.peer(entry.count_owner()).map(|peer| peer.count());
+            let count = if entry.count_owner() == LOCAL {
                 view.published
             } else {
                 peer_count.unwrap_or_default()
             };
-            if count == 0 || self.move_row(&entry, count) {
+            if count == 0 || self.move_row_to_version(&entry, count) {
                 continue;
             }
-            let grants = parts.transfers.grants_of(row, entry.subject());
+            let grants = parts.transfers.grants_made_by(row, entry.count_owner());
             if !self.fits(&entry, count, &grants, &view) {
                 self.finish_delta(entry.version() - 1);
                 if self.deltas.len() >= max {
@@ -107,8 +107,8 @@ impl<'a> DeltaBuilder<'a> {
     }
 
     /// Moves the row to the version of `entry` if the current delta already contains it. Returns whether it did.
-    fn move_row(&mut self, entry: &LogEntry, count: u64) -> bool {
-        let Some(at) = self.row_indices.get(&(entry.slot(), entry.subject())) else {
+    fn move_row_to_version(&mut self, entry: &LogEntry, count: u64) -> bool {
+        let Some(at) = self.row_indices.get(&(entry.table_slot(), entry.count_owner())) else {
             return false;
         };
         let Some(row) = self.rows.get_mut(*at) else {
@@ -118,42 +118,43 @@ impl<'a> DeltaBuilder<'a> {
         true
     }
 
-    fn group(entry: &LogEntry, view: &RowView) -> (OriginIndex, u64, UnixMillis) {
-        (entry.subject(), view.key.rule.0, view.key.window.start)
+    fn row_group_key(entry: &LogEntry, view: &RowView) -> (OriginIndex, u64, UnixMillis) {
+        (entry.count_owner(), view.key.rule.0, view.key.window.start)
     }
 
-    fn subject(&self, entry: &LogEntry) -> Option<&'a ReplicaId> {
-        if entry.subject() == self.owner {
+    fn count_owner_id(&self, entry: &LogEntry) -> Option<&'a ReplicaId> {
+        if entry.count_owner() == self.log_owner {
             None
         } else {
-            self.state.origins.get(entry.subject()).map(Origin::id)
+            self.state.origins.get(entry.count_owner()).map(Origin::id)
         }
     }
 
     fn row_bytes(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> usize {
         // A row may move to a later version within its delta, so its size is computed for the last version.
         let row = codec::row_bytes(self.to_version - self.after_version, count) + codec::grants_bytes(grants);
-        let is_known = self.groups.contains(&Self::group(entry, view));
+        let is_known = self.row_group_keys.contains(&Self::row_group_key(entry, view));
         if is_known {
             row
         } else {
-            row + codec::group_bytes(self.subject(entry))
+            row + codec::group_header_bytes(self.count_owner_id(entry))
         }
     }
 
     fn fits(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> bool {
-        self.rows.is_empty() || self.bytes + self.row_bytes(entry, count, grants, view) <= self.row_bytes_max
+        self.rows.is_empty()
+            || self.current_delta_bytes + self.row_bytes(entry, count, grants, view) <= self.row_bytes_max
     }
 
     fn push(&mut self, entry: &LogEntry, count: u64, grants: Vec<Grant>, view: &RowView) {
-        self.bytes += self.row_bytes(entry, count, &grants, view);
-        let group = Self::group(entry, view);
-        if !self.groups.contains(&group) {
-            self.groups.push(group);
+        self.current_delta_bytes += self.row_bytes(entry, count, &grants, view);
+        let group = Self::row_group_key(entry, view);
+        if !self.row_group_keys.contains(&group) {
+            self.row_group_keys.push(group);
         }
         self.row_indices
-            .insert((entry.slot(), entry.subject()), self.rows.len());
-        let subject = self.subject(entry).cloned();
+            .insert((entry.table_slot(), entry.count_owner()), self.rows.len());
+        let subject = self.count_owner_id(entry).cloned();
         self.rows.push(DeltaRow {
             version: entry.version(),
             subject,
@@ -175,20 +176,20 @@ impl<'a> DeltaBuilder<'a> {
             to,
         };
         let delta = Delta {
-            log: self.owner_id.clone(),
+            log: self.log_owner_id.clone(),
             interval,
-            complete_at: self.log.complete_at(self.after_version, to),
+            complete_at: self.log.version_completing_range(self.after_version, to),
             paused: false,
             rows,
         };
         self.deltas.push(SizedDelta {
             delta,
-            bytes: self.header_bytes + self.bytes,
+            bytes: self.header_bytes + self.current_delta_bytes,
         });
         self.after_version = to;
         self.row_indices.clear();
-        self.groups.clear();
-        self.bytes = 0;
+        self.row_group_keys.clear();
+        self.current_delta_bytes = 0;
     }
 }
 

@@ -10,16 +10,16 @@ use weir_rules::{FRAME_VERSION_MIN, Now, RowKey};
 use super::pacer::Pacer;
 use crate::gossip::codec::{
     self, ArbiterLayout, Body, CONFIRMATION_BYTES_MAX, Confirmation, ConfirmationFrame, Delta, Digest,
-    FRAME_VERSION, FRAME_VERSION_TOKENS, Frame, LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseMessage,
-    NodeCondition, Transfer,
+    FRAME_VERSION, FRAME_VERSION_TOKENS, Frame, LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseMessage, NodeHealth,
+    Transfer,
 };
 use crate::gossip::config::ReplicationConfig;
 use crate::replica::ReplicaId;
 
 /// The maximum number of queued frames: a push of 1.6 million rows. Further frames are dropped, and repaired later.
-const FRAMES_MAX: usize = 1 << 15;
+const QUEUED_FRAMES_MAX: usize = 1 << 15;
 /// No digest or repair is queued above this length. Both are repeated anyway, and would delay lease messages.
-const FRAMES_FOR_REPAIR_MAX: usize = 1 << 12;
+const REPAIR_QUEUE_LEN_MAX: usize = 1 << 12;
 
 /// One datagram to send: the same frame to every address in `to`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,17 +34,17 @@ pub struct Transmit {
 #[derive(Debug, Default)]
 pub(crate) struct LeaseBatch {
     pub(crate) messages: Vec<(RowKey, LeaseMessage)>,
-    pub(crate) echo: Option<u64>,
-    pub(crate) wants_echo: bool,
-    pub(crate) condition: NodeCondition,
+    pub(crate) echoed_probe_timestamp: Option<u64>,
+    pub(crate) wants_probe_echo: bool,
+    pub(crate) health: NodeHealth,
     pub(crate) layout: ArbiterLayout,
     /// Whether the probe is padded to fill a datagram.
-    pub(crate) is_padded: bool,
+    pub(crate) is_probe_padded: bool,
 }
 
 /// The frames that wait to be sent.
 pub(crate) struct Outbox {
-    me: ReplicaId,
+    local_id: ReplicaId,
     frame_version: u8,
     body_bytes_max: usize,
     frames: VecDeque<Transmit>,
@@ -52,7 +52,7 @@ pub(crate) struct Outbox {
     repairs_sent: u64,
     digests_sent: u64,
     /// Frames dropped since [`Outbox::take_dropped_count`].
-    dropped_frames: u64,
+    dropped_frame_count: u64,
 }
 
 impl Outbox {
@@ -66,8 +66,8 @@ impl Outbox {
             repair_pacer: Pacer::new(frame_time, repair_rate / 10),
             repairs_sent: 0,
             digests_sent: 0,
-            dropped_frames: 0,
-            me,
+            dropped_frame_count: 0,
+            local_id: me,
         }
     }
 
@@ -102,13 +102,13 @@ impl Outbox {
     }
 
     /// Returns how many more frames can be queued.
-    pub(crate) fn free_slots(&self) -> usize {
-        FRAMES_MAX - self.frames.len()
+    pub(crate) fn free_capacity(&self) -> usize {
+        QUEUED_FRAMES_MAX - self.frames.len()
     }
 
     /// Returns how many frames were dropped since the last call.
     pub(crate) fn take_dropped_count(&mut self) -> u64 {
-        std::mem::take(&mut self.dropped_frames)
+        std::mem::take(&mut self.dropped_frame_count)
     }
 
     /// Returns when the rate limit of repairs allows the next reply.
@@ -117,7 +117,7 @@ impl Outbox {
     }
 
     /// Returns the numbers of repair frames and digest pages sent since the start.
-    pub(crate) fn sent_counts(&self) -> (u64, u64) {
+    pub(crate) fn sent_repair_and_digest_counts(&self) -> (u64, u64) {
         (self.repairs_sent, self.digests_sent)
     }
 
@@ -130,8 +130,8 @@ impl Outbox {
     pub(crate) fn send_repairs(&mut self, frames: Vec<Vec<Delta>>, to: SocketAddr, now: Now) {
         let to: Arc<[_]> = Arc::from([to]);
         for deltas in frames {
-            self.repair_pacer.charge(now.monotonic);
-            self.repairs_sent += u64::from(self.send_for_repair(Body::Deltas(deltas), &to, now));
+            self.repair_pacer.force_acquire(now.monotonic);
+            self.repairs_sent += u64::from(self.try_send_repair_frame(Body::Deltas(deltas), &to, now));
         }
     }
 
@@ -139,12 +139,12 @@ impl Outbox {
     pub(crate) fn send_digest(&mut self, pages: &[Digest], to: SocketAddr, now: Now) {
         let to: Arc<[_]> = Arc::from([to]);
         for page in pages {
-            self.digests_sent += u64::from(self.send_for_repair(Body::Digest(page.clone()), &to, now));
+            self.digests_sent += u64::from(self.try_send_repair_frame(Body::Digest(page.clone()), &to, now));
         }
     }
 
-    fn send_for_repair(&mut self, body: Body, to: &Arc<[SocketAddr]>, now: Now) -> bool {
-        let has_room = self.frames.len() < FRAMES_FOR_REPAIR_MAX;
+    fn try_send_repair_frame(&mut self, body: Body, to: &Arc<[SocketAddr]>, now: Now) -> bool {
+        let has_room = self.frames.len() < REPAIR_QUEUE_LEN_MAX;
         if has_room {
             self.send(body, Arc::clone(to), now);
         }
@@ -174,7 +174,7 @@ impl Outbox {
         let to: Arc<[_]> = Arc::from([to]);
         for part in confirmations.chunks((self.body_bytes_max / CONFIRMATION_BYTES_MAX).max(1)) {
             let payload = codec::encode_confirmations(&ConfirmationFrame {
-                sender: self.me.clone(),
+                sender: self.local_id.clone(),
                 sent_at: now.wall,
                 confirmations: part.to_vec(),
             });
@@ -188,27 +188,27 @@ impl Outbox {
         let room = self.body_bytes_max.saturating_sub(LEASE_HEADER_BYTES_MAX);
         let to: Arc<[_]> = Arc::from([to]);
         let mut frame = LeaseFrame {
-            sender: self.me.clone(),
+            sender: self.local_id.clone(),
             sent_at: now.wall,
-            probe,
-            echo: None,
+            probe_timestamp: probe,
+            echoed_timestamp: None,
             messages: Vec::new(),
-            condition: Some(batch.condition),
+            sender_health: Some(batch.health),
             layout: batch.layout,
-            padding: if batch.is_padded { room } else { 0 },
+            padding_bytes: if batch.is_probe_padded { room } else { 0 },
         };
         let mut send = |frame: &mut LeaseFrame| {
-            if frame.probe.or(frame.echo).is_some() || !frame.messages.is_empty() {
+            if frame.probe_timestamp.or(frame.echoed_timestamp).is_some() || !frame.messages.is_empty() {
                 let payload = codec::encode_leases(frame);
                 self.enqueue(Arc::clone(&to), payload);
             }
-            (frame.probe, frame.echo, frame.padding) = (None, None, 0);
+            (frame.probe_timestamp, frame.echoed_timestamp, frame.padding_bytes) = (None, None, 0);
             frame.messages.clear();
         };
-        if batch.is_padded {
+        if batch.is_probe_padded {
             send(&mut frame);
         }
-        frame.echo = batch.echo;
+        frame.echoed_timestamp = batch.echoed_probe_timestamp;
         let mut bytes = 0;
         for (row, message) in batch.messages {
             let size = codec::lease_message_bytes(&row, message);
@@ -227,7 +227,7 @@ impl Outbox {
             return;
         }
         let frame = Frame {
-            sender: self.me.clone(),
+            sender: self.local_id.clone(),
             sent_at: now.wall,
             body,
         };
@@ -238,10 +238,10 @@ impl Outbox {
     }
 
     fn enqueue(&mut self, to: Arc<[SocketAddr]>, payload: Vec<u8>) {
-        if self.frames.len() < FRAMES_MAX {
+        if self.frames.len() < QUEUED_FRAMES_MAX {
             self.frames.push_back(Transmit { to, payload });
         } else {
-            self.dropped_frames += 1;
+            self.dropped_frame_count += 1;
         }
     }
 }
@@ -266,8 +266,8 @@ mod tests {
             monotonic: Duration::ZERO,
             wall: UnixMillis(0),
         };
-        outbox.send_digest(&vec![Digest::default(); FRAMES_FOR_REPAIR_MAX + 1], to, now);
-        assert_eq!(outbox.len(), FRAMES_FOR_REPAIR_MAX);
+        outbox.send_digest(&vec![Digest::default(); REPAIR_QUEUE_LEN_MAX + 1], to, now);
+        assert_eq!(outbox.len(), REPAIR_QUEUE_LEN_MAX);
         let delta = Delta {
             log: me,
             interval: Interval { after: 0, to: 1 },
@@ -275,9 +275,12 @@ mod tests {
             paused: false,
             rows: Vec::new(),
         };
-        for _ in 0..=outbox.free_slots() {
+        for _ in 0..=outbox.free_capacity() {
             outbox.push_delta(delta.clone(), &Arc::from([to]), now);
         }
-        assert_eq!((outbox.len(), outbox.take_dropped_count()), (FRAMES_MAX, 1));
+        assert_eq!(
+            (outbox.len(), outbox.take_dropped_count()),
+            (QUEUED_FRAMES_MAX, 1)
+        );
     }
 }

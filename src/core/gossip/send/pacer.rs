@@ -7,7 +7,7 @@ use std::time::Duration;
 pub(crate) struct Pacer {
     interval: Duration,
     burst: u32,
-    arrival_time: Duration,
+    theoretical_arrival_time: Duration,
 }
 
 impl Pacer {
@@ -15,7 +15,7 @@ impl Pacer {
         Self {
             interval,
             burst,
-            arrival_time: Duration::ZERO,
+            theoretical_arrival_time: Duration::ZERO,
         }
     }
 
@@ -27,21 +27,21 @@ impl Pacer {
     /// Returns the earliest time at which [`Pacer::try_acquire`] succeeds.
     pub(crate) fn ready_at(&self) -> Duration {
         let tolerance = self.interval * self.burst.saturating_sub(1);
-        self.arrival_time.saturating_sub(tolerance)
+        self.theoretical_arrival_time.saturating_sub(tolerance)
     }
 
     /// Returns whether a message may be sent now, and counts it if so.
     pub(crate) fn try_acquire(&mut self, now: Duration) -> bool {
         let ready = now >= self.ready_at();
         if ready {
-            self.charge(now);
+            self.force_acquire(now);
         }
         ready
     }
 
     /// Counts a message, even if it exceeds the rate.
-    pub(crate) fn charge(&mut self, now: Duration) {
-        self.arrival_time = self.arrival_time.max(now) + self.interval;
+    pub(crate) fn force_acquire(&mut self, now: Duration) {
+        self.theoretical_arrival_time = self.theoretical_arrival_time.max(now) + self.interval;
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{PoolShape, SAVED_REFILL_TIME_MIN};
+use super::balance::{PoolShape, REPLICATED_REFILL_TIME_MIN};
 use crate::lease::pool::ledger::PoolLedger;
 use crate::table::register::Registers;
 
@@ -15,19 +15,19 @@ impl PoolLedger {
             let old = std::mem::replace(&mut self.shape, shape);
             self.balance.refill(old, self.queued_cost, now);
             self.balance.resize(old, shape);
-            self.save(registers, Duration::ZERO, now);
+            self.save_bucket_level(registers, Duration::ZERO, now);
         }
     }
 
     /// Merges the bucket's replicated level into the balance.
     pub(crate) fn load(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.shape.is_bucket() {
-            self.balance.merge(self.shape, registers.level(now));
+            self.balance.merge(self.shape, registers.bucket_level(now));
         }
     }
 
     /// Saves the bucket's level in its replicated register with [`Registers::save_balance`].
-    pub(crate) fn save(&mut self, registers: Registers<'_>, horizon: Duration, now: UnixMillis) {
+    pub(crate) fn save_bucket_level(&mut self, registers: Registers<'_>, horizon: Duration, now: UnixMillis) {
         if self.shape.is_bucket() {
             registers.save_balance(&mut self.balance, self.shape, horizon, now);
         }
@@ -35,11 +35,11 @@ impl PoolLedger {
 
     /// Returns whether the level must be pushed to peers immediately, and records the push. That is the case if the refill
     /// takes longer than `timeout`, and the level has fallen significantly or determines the peers' `Retry-After`.
-    pub(crate) fn take_urgent_level(&mut self, timeout: Duration, now: UnixMillis) -> bool {
+    pub(crate) fn take_level_push_due(&mut self, timeout: Duration, now: UnixMillis) -> bool {
         let (level, shape) = (self.balance.without_holds(), self.shape);
-        let is_empty = level.wait_time(shape, 1) > SAVED_REFILL_TIME_MIN;
+        let is_empty = level.wait_time(shape, 1) > REPLICATED_REFILL_TIME_MIN;
         let full_at = level.full_at(shape);
-        let step = shape.refill_time(shape.report_threshold() * u64::from(!is_empty));
+        let step = shape.refill_time(shape.unreported_tokens_max() * u64::from(!is_empty));
         let is_urgent = full_at > now.plus(timeout) && full_at > self.last_pushed_full_at.max(now).plus(step);
         if is_urgent || full_at < self.last_pushed_full_at {
             self.last_pushed_full_at = full_at;

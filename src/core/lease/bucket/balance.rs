@@ -13,7 +13,7 @@ use crate::table::register::BucketLevel;
 
 /// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
 /// key for at least as long.
-pub(crate) const SAVED_REFILL_TIME_MIN: Duration = Duration::from_secs(1);
+pub(crate) const REPLICATED_REFILL_TIME_MIN: Duration = Duration::from_secs(1);
 
 /// The tolerance for threads that read the clock at slightly different times. A clock further behind was set back.
 const CLOCK_JITTER: Duration = Duration::from_secs(1);
@@ -28,7 +28,7 @@ pub(crate) struct PoolShape {
     /// The burst, or the number of slots.
     pub(crate) capacity: u64,
     /// Tokens per period; zero for slots.
-    pub(crate) rate: u64,
+    pub(crate) tokens_per_period: u64,
     pub(crate) period_millis: u64,
 }
 
@@ -41,7 +41,7 @@ impl PoolShape {
     }
 
     pub(crate) fn is_bucket(self) -> bool {
-        self.rate > 0
+        self.tokens_per_period > 0
     }
 
     /// Returns the time in which an empty bucket fills.
@@ -50,15 +50,15 @@ impl PoolShape {
     }
 
     pub(crate) fn refill_nanos(self, tokens: u64) -> u64 {
-        self.units_to_nanos(self.tokens_to_units(tokens))
+        self.units_to_refill_nanos(self.tokens_to_units(tokens))
     }
 
     pub(crate) fn refill_time(self, tokens: u64) -> Duration {
-        self.units_to_time(self.tokens_to_units(tokens))
+        self.units_to_refill_time(self.tokens_to_units(tokens))
     }
 
     /// Returns the tokens that a node may leave unreported, and its arbiter unreplicated: together a quarter of the burst.
-    pub(crate) fn report_threshold(self) -> u64 {
+    pub(crate) fn unreported_tokens_max(self) -> u64 {
         (self.capacity / 8).max(1)
     }
 
@@ -67,21 +67,25 @@ impl PoolShape {
         i128::from(tokens) * i128::from(self.period_millis)
     }
 
-    fn refill_units(self, millis: u64) -> i128 {
-        i128::from(millis) * i128::from(self.rate)
+    fn units_refilled_in_millis(self, millis: u64) -> i128 {
+        i128::from(millis) * i128::from(self.tokens_per_period)
     }
 
     fn units_in_nanos(self, nanos: u64) -> i128 {
-        self.refill_units(nanos) / 1_000_000
+        self.units_refilled_in_millis(nanos) / 1_000_000
     }
 
     /// Returns the nanoseconds needed to refill `units`, rounded down.
-    fn units_to_nanos(self, units: i128) -> u64 {
-        u64::try_from(units.max(0) * 1_000_000 / i128::from(self.rate.max(1))).unwrap_or(u64::MAX)
+    fn units_to_refill_nanos(self, units: i128) -> u64 {
+        u64::try_from(units.max(0) * 1_000_000 / i128::from(self.tokens_per_period.max(1)))
+            .unwrap_or(u64::MAX)
     }
 
-    fn units_to_time(self, units: i128) -> Duration {
-        let millis = units.max(0).cast_unsigned().div_ceil(self.rate.max(1).into());
+    fn units_to_refill_time(self, units: i128) -> Duration {
+        let millis = units
+            .max(0)
+            .cast_unsigned()
+            .div_ceil(self.tokens_per_period.max(1).into());
         Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
     }
 }
@@ -103,12 +107,12 @@ pub(crate) struct Balance {
 impl Balance {
     /// Refills the bucket up to `now`. `queued` is the total cost of the requests that were queued since the last refill.
     pub(crate) fn refill(&mut self, shape: PoolShape, queued: u64, now: UnixMillis) {
-        self.deficit -= shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
+        self.deficit -= shape.units_refilled_in_millis(now.0.saturating_sub(self.refilled_at.0));
         if self.deficit < 0 {
             let paid = self.held_units.min(-self.deficit);
             let overflow = shape
                 .tokens_to_units(queued)
-                .min(LATE_TIMER_GRACE_MS * i128::from(shape.rate));
+                .min(LATE_TIMER_GRACE_MS * i128::from(shape.tokens_per_period));
             (self.held_units, self.deficit) = (self.held_units - paid, (self.deficit + paid).max(-overflow));
         }
         if now > self.refilled_at || self.refilled_at.since(now) > CLOCK_JITTER {
@@ -121,19 +125,19 @@ impl Balance {
         self.refill(shape, queued, then.max(self.refilled_at));
     }
 
-    pub(crate) fn hold(&mut self, shape: PoolShape, tokens: u64) {
+    pub(crate) fn hold_tokens(&mut self, shape: PoolShape, tokens: u64) {
         self.held_units += shape.tokens_to_units(tokens);
     }
 
     /// Converts held `tokens` to final costs. The available tokens do not change.
-    pub(crate) fn commit(&mut self, shape: PoolShape, tokens: u64) {
+    pub(crate) fn commit_held_tokens(&mut self, shape: PoolShape, tokens: u64) {
         let unpaid = self.held_units.min(shape.tokens_to_units(tokens));
         self.held_units -= unpaid;
         self.add_deficit(shape, unpaid);
     }
 
     /// Refunds all holds except for `open` tokens. A hold that the refill has covered returns nothing, or the burst would grow.
-    pub(crate) fn cap_holds(&mut self, shape: PoolShape, open: u64) {
+    pub(crate) fn cap_held_tokens(&mut self, shape: PoolShape, open: u64) {
         self.held_units = self.held_units.min(shape.tokens_to_units(open));
     }
 
@@ -149,7 +153,7 @@ impl Balance {
 
     fn add_deficit(&mut self, shape: PoolShape, units: i128) {
         let burst = shape.tokens_to_units(shape.capacity);
-        let debt_max = burst.max(DEBT_MILLIS_MAX * i128::from(shape.rate));
+        let debt_max = burst.max(DEBT_MILLIS_MAX * i128::from(shape.tokens_per_period));
         self.deficit = (self.deficit + units).min(burst + debt_max);
     }
 
@@ -158,7 +162,7 @@ impl Balance {
         // An epoch is forgotten when its row expires.
         self.saved_level.epoch = self.saved_level.epoch.min(level.epoch);
         if level > self.saved_level {
-            let missing = shape.refill_units(level.full_at.0.saturating_sub(self.refilled_at.0));
+            let missing = shape.units_refilled_in_millis(level.full_at.0.saturating_sub(self.refilled_at.0));
             if level.epoch > self.saved_level.epoch || missing > self.deficit.max(0) {
                 self.deficit = missing;
             }
@@ -170,8 +174,8 @@ impl Balance {
     pub(crate) fn lower_to(&mut self, shape: PoolShape, nanos: u64, uncharged: u64, now: UnixMillis) {
         let missing = shape.units_in_nanos(nanos) - shape.tokens_to_units(uncharged);
         // The holder may not know of an epoch that has just begun.
-        if missing > 0 && now > UnixMillis(self.saved_level.epoch).plus(SAVED_REFILL_TIME_MIN) {
-            let since = shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
+        if missing > 0 && now > UnixMillis(self.saved_level.epoch).plus(REPLICATED_REFILL_TIME_MIN) {
+            let since = shape.units_refilled_in_millis(now.0.saturating_sub(self.refilled_at.0));
             self.deficit = self.deficit.max(missing + since);
         }
     }
@@ -184,9 +188,9 @@ impl Balance {
     }
 
     /// Returns the arguments of [`Balance::replace`], with `queued` tokens added to the holds.
-    pub(crate) fn to_nanos(self, shape: PoolShape, queued: u64) -> [u64; 2] {
+    pub(crate) fn deficit_and_hold_nanos(self, shape: PoolShape, queued: u64) -> [u64; 2] {
         [self.deficit, self.held_units + shape.tokens_to_units(queued)]
-            .map(|units| shape.units_to_nanos(units))
+            .map(|units| shape.units_to_refill_nanos(units))
     }
 
     /// Keeps the missing tokens when the shape changes. A smaller burst can empty the bucket, but causes no debt.
@@ -217,11 +221,11 @@ impl Balance {
 
     pub(crate) fn full_at(self, shape: PoolShape) -> UnixMillis {
         self.refilled_at
-            .plus(shape.units_to_time(self.deficit + self.held_units))
+            .plus(shape.units_to_refill_time(self.deficit + self.held_units))
     }
 
     /// Returns the number of whole tokens available.
-    pub(crate) fn tokens(self, shape: PoolShape) -> u64 {
+    pub(crate) fn available_tokens(self, shape: PoolShape) -> u64 {
         let room = shape.tokens_to_units(shape.capacity) - self.deficit - self.held_units;
         u64::try_from(room / i128::from(shape.period_millis.max(1))).unwrap_or(0)
     }
@@ -235,7 +239,7 @@ impl Balance {
 
     /// Returns the time until the bucket can serve requests with a total cost of `tokens`.
     pub(crate) fn wait_time(self, shape: PoolShape, tokens: u64) -> Duration {
-        shape.units_to_time(
+        shape.units_to_refill_time(
             self.deficit + self.held_units + shape.tokens_to_units(tokens)
                 - shape.tokens_to_units(shape.capacity),
         )
@@ -250,11 +254,11 @@ mod tests {
 
     const SHAPE: PoolShape = PoolShape {
         capacity: 10,
-        rate: 1,
+        tokens_per_period: 1,
         period_millis: 1_000,
     };
 
-    fn merged(levels: &[BucketLevel]) -> UnixMillis {
+    fn full_at_after_merging(levels: &[BucketLevel]) -> UnixMillis {
         let mut balance = Balance::default();
         let mut register = BucketLevel::default();
         for level in levels {
@@ -270,15 +274,15 @@ mod tests {
             capacity in 1..1_000_u64, rate in 1..10_000_u64, period_millis in 100..100_000_u64,
             spent in 0..3_000_i64, held in 0..1_000_u64, cost in 1..1_000_u64,
         ) {
-            let (shape, cost) = (PoolShape { capacity, rate, period_millis }, cost.min(capacity));
+            let (shape, cost) = (PoolShape { capacity, tokens_per_period: rate, period_millis }, cost.min(capacity));
             let mut balance = Balance::default();
             balance.charge(shape, spent);
-            balance.hold(shape, held);
+            balance.hold_tokens(shape, held);
             let wait = u64::try_from(balance.wait_time(shape, cost).as_millis()).unwrap();
             balance.refill(shape, 0, UnixMillis(wait.saturating_sub(1)));
-            prop_assert_eq!(balance.tokens(shape) >= cost, wait == 0);
+            prop_assert_eq!(balance.available_tokens(shape) >= cost, wait == 0);
             balance.refill(shape, 0, UnixMillis(wait));
-            prop_assert!(balance.tokens(shape) >= cost);
+            prop_assert!(balance.available_tokens(shape) >= cost);
         }
 
         #[test]
@@ -287,7 +291,7 @@ mod tests {
         ) {
             let level = |(epoch, full_at): &(u64, u64)| BucketLevel { epoch: *epoch, full_at: UnixMillis(*full_at) };
             let latest = levels.iter().max().unwrap().1;
-            prop_assert_eq!(merged(&Vec::from_iter(levels.iter().map(level))), UnixMillis(latest));
+            prop_assert_eq!(full_at_after_merging(&Vec::from_iter(levels.iter().map(level))), UnixMillis(latest));
         }
 
         /// The reference is a plain bucket that charges each request at its admission: its final cost for the upper bound, and its
@@ -304,16 +308,16 @@ mod tests {
                 while let Some(&(end, tokens, is_refunded)) = open.first().filter(|first| first.0 <= now) {
                     open.remove(0);
                     balance.refill(SHAPE, 0, UnixMillis(end));
-                    balance.commit(SHAPE, if is_refunded { 0 } else { tokens });
-                    balance.cap_holds(SHAPE, open.iter().map(|hold| hold.1).sum());
+                    balance.commit_held_tokens(SHAPE, if is_refunded { 0 } else { tokens });
+                    balance.cap_held_tokens(SHAPE, open.iter().map(|hold| hold.1).sum());
                 }
                 balance.refill(SHAPE, 0, UnixMillis(now));
                 let full_at = balance.full_at(SHAPE).0;
                 prop_assert!((by_costs..=by_holds.max(now)).contains(&full_at));
                 let earlier = std::mem::replace(&mut level, balance.without_holds().full_at(SHAPE).0);
                 prop_assert!(level >= earlier && !balance.needs_new_epoch);
-                if balance.tokens(SHAPE) >= hold {
-                    balance.hold(SHAPE, hold);
+                if balance.available_tokens(SHAPE) >= hold {
+                    balance.hold_tokens(SHAPE, hold);
                     open.push((now + lasts, hold, is_refunded));
                     by_holds = by_holds.max(now) + hold * 1_000;
                     by_costs = by_costs.max(now) + if is_refunded { 0 } else { hold * 1_000 };
@@ -329,7 +333,7 @@ mod tests {
         balance.charge(SHAPE, 10);
         for (now, tokens) in [(3_599_500, 0), (3_600_999, 0), (1_000, 0), (1_001, 1), (3_001, 3)] {
             balance.refill(SHAPE, 0, UnixMillis(now));
-            assert_eq!(balance.tokens(SHAPE), tokens, "at {now}");
+            assert_eq!(balance.available_tokens(SHAPE), tokens, "at {now}");
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{PoolShape, SAVED_REFILL_TIME_MIN};
+use super::balance::{PoolShape, REPLICATED_REFILL_TIME_MIN};
 use crate::lease::pool::{Pool, PoolSharing};
 use crate::table::register::Registers;
 
@@ -23,7 +23,7 @@ impl Pool {
         };
         self.is_authoritative = !sharing.is_shared();
         if !is_current && self.shape.is_bucket() {
-            self.balance.cap_holds(self.shape, self.refunds.pending);
+            self.balance.cap_held_tokens(self.shape, self.token_holds.pending);
             self.merge_level(registers, now);
         }
     }
@@ -31,7 +31,7 @@ impl Pool {
     pub(crate) fn merge_level(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.shape.is_bucket() {
             self.refill_until(now);
-            self.balance.merge(self.shape, registers.level(now));
+            self.balance.merge(self.shape, registers.bucket_level(now));
         }
     }
 
@@ -39,7 +39,7 @@ impl Pool {
     pub(crate) fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.is_authoritative && self.shape.is_bucket() {
             self.charged_tokens = self.spent();
-            registers.save_balance(&mut self.balance, self.shape, SAVED_REFILL_TIME_MIN, now);
+            registers.save_balance(&mut self.balance, self.shape, REPLICATED_REFILL_TIME_MIN, now);
         }
     }
 
@@ -51,14 +51,14 @@ impl Pool {
         [from, to]: [PoolShape; 2],
         now: UnixMillis,
     ) {
-        self.update(if self.is_authoritative { self.shape } else { from }, now);
+        self.advance_to(if self.is_authoritative { self.shape } else { from }, now);
         self.load(registers, PoolSharing::default(), now);
         self.resize(to);
         self.save(registers, now);
     }
 
     /// Saves the level that this node knows, before the bucket moves to another ID.
-    pub(crate) fn export_level(&mut self, registers: Registers<'_>, now: UnixMillis) {
+    pub(crate) fn save_level_before_move(&mut self, registers: Registers<'_>, now: UnixMillis) {
         self.balance.needs_new_epoch &= std::mem::take(&mut self.is_authoritative);
         self.merge_level(registers, now);
         registers.save_balance(&mut self.balance, self.shape, Duration::ZERO, now);
@@ -66,7 +66,7 @@ impl Pool {
 
     /// Returns whether the bucket has `cost` tokens apart from its holds.
     pub(crate) fn fits_without_holds(&self, cost: u64) -> bool {
-        self.balance.without_holds().tokens(self.shape) >= cost
+        self.balance.without_holds().available_tokens(self.shape) >= cost
     }
 
     /// Records the time of the costs in the next report, so that the arbiter does not count them as refilled.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_rules::{
-    CompanionKind, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit,
+    CompanionKind, KeyHash, LimitKind, Period, RuleId, RuleIdHasher, SyncMode, UnixMillis, WindowLimit,
 };
 
 use super::balance::PoolShape;
@@ -15,7 +15,7 @@ use crate::lease::pool::{Pool, PoolKey, PoolSharing};
 use crate::table::register::Registers;
 
 /// Changes of per-client limits are batched for this long, because each update reads all of them.
-const CLIENT_UPDATE_INTERVAL: Duration = Duration::from_millis(100);
+const CLIENT_SHAPE_REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The buckets of all rules, by ID.
 pub(crate) type Buckets = BTreeMap<RuleId, Bucket>;
@@ -38,8 +38,8 @@ pub(crate) struct BucketShapes {
     buckets: Arc<Buckets>,
     client_shapes: BTreeMap<PoolKey, PoolShape>,
     /// The version of the per-client limits, and the earliest expiry among them.
-    version: u64,
-    expires_at: Option<UnixMillis>,
+    client_limits_version: u64,
+    next_override_expires_at: Option<UnixMillis>,
     updated_at: UnixMillis,
 }
 
@@ -50,12 +50,13 @@ impl BucketShapes {
     }
 
     /// Returns a new snapshot at `now`, or `None` if this one is still current.
-    pub(crate) fn refreshed(&self, counters: &Counters, now: UnixMillis) -> Option<Self> {
+    pub(crate) fn rebuild_if_stale(&self, counters: &Counters, now: UnixMillis) -> Option<Self> {
         let store = counters.client_store();
         let new_buckets = counters.pools().buckets_if_changed(&self.buckets);
-        let version = store.limits_version();
-        let clients_changed = version != self.version || self.expires_at.is_some_and(|at| at <= now);
-        let is_recent = (self.updated_at..self.updated_at.plus(CLIENT_UPDATE_INTERVAL)).contains(&now);
+        let version = store.limit_overrides_version();
+        let clients_changed = version != self.client_limits_version
+            || self.next_override_expires_at.is_some_and(|at| at <= now);
+        let is_recent = (self.updated_at..self.updated_at.plus(CLIENT_SHAPE_REFRESH_INTERVAL)).contains(&now);
         if new_buckets.is_none() && (!clients_changed || is_recent) {
             return None;
         }
@@ -69,12 +70,12 @@ impl BucketShapes {
         let (mut clients, mut expires_at) = (BTreeMap::new(), None);
         if !families.is_empty() {
             store.for_each(OverrideKind::Limits, now, |record| {
-                for bucket in families.get(&record.client.family()).into_iter().flatten() {
+                for bucket in families.get(&record.client.rule_family()).into_iter().flatten() {
                     let mut limits = record.limits.0.iter();
                     if let Some(shape) = limits.find_map(|limit| override_shape(bucket.shape, limit)) {
                         let (rule, key) = (bucket.id, record.client.key());
                         clients.insert(PoolKey { rule, key }, shape);
-                        expires_at = expires_at.into_iter().chain([record.until()]).min();
+                        expires_at = expires_at.into_iter().chain([record.expires_at()]).min();
                     }
                 }
             });
@@ -82,20 +83,20 @@ impl BucketShapes {
         Some(Self {
             buckets,
             client_shapes: clients,
-            version,
-            expires_at,
+            client_limits_version: version,
+            next_override_expires_at: expires_at,
             updated_at: now,
         })
     }
 
     /// Returns whether any bucket has an ID that `old` lacks.
-    pub(crate) fn has_new_ids(&self, old: &Self) -> bool {
+    pub(crate) fn has_new_bucket_ids(&self, old: &Self) -> bool {
         self.buckets.keys().any(|id| !old.buckets.contains_key(id))
     }
 
     /// Converts the levels of the buckets whose shape differs from `old`, if this node `arbitrates` them or they are not
     /// shared.
-    pub(crate) fn convert_levels(
+    pub(crate) fn convert_reshaped_bucket_levels(
         &self,
         old: &Self,
         counters: &Counters,
@@ -119,11 +120,11 @@ impl BucketShapes {
             let registers = Registers::for_pool(counters, key, bucket.mode);
             let previous = old.buckets.get(&key.rule);
             let has_same_rule = previous.is_some_and(|previous| previous.shape == bucket.shape);
-            if bucket.is_shared(counters) {
+            if bucket.is_shared_with_peers(counters) {
                 if arbitrates(key.key) {
                     convert_level((registers, from), (registers, to), true, now);
                 }
-            } else if has_same_rule && registers.level(now).full_at > now {
+            } else if has_same_rule && registers.bucket_level(now).full_at > now {
                 // Only the client's limit has changed. Its next request may find no pool that knows the old shape.
                 let convert = |pool: &mut Pool, _| pool.convert_shape(registers, [from, to], now);
                 counters.pools().with_pool(key, Some((from, now)), convert);
@@ -138,7 +139,7 @@ impl Bucket {
         client_shape(self.shape, self.family_id, counters, key, now)
     }
 
-    fn is_shared(self, counters: &Counters) -> bool {
+    fn is_shared_with_peers(self, counters: &Counters) -> bool {
         counters.pools().is_shared(self.mode == SyncMode::Gossip)
     }
 
@@ -153,12 +154,13 @@ impl Bucket {
     /// Otherwise the arbiters convert the levels of a shared bucket.
     pub(crate) fn inherit_levels(self, previous: Self, counters: &Counters, now: UnixMillis) {
         if previous.id != self.id {
-            counters.pools().save_levels(previous, counters, now);
-        } else if previous.shape == self.shape || self.is_shared(counters) {
+            counters.pools().save_bucket_levels(previous, counters, now);
+        } else if previous.shape == self.shape || self.is_shared_with_peers(counters) {
             return;
         }
         // The levels that remain from an earlier use of this ID are times at a rate that no longer applies.
-        let is_obsolete = previous.id == self.id || counters.pools().replace_id(previous.id, self.id);
+        let is_obsolete =
+            previous.id == self.id || counters.pools().record_bucket_id_change(previous.id, self.id);
         let mut keys = previous.saved_keys(counters);
         if is_obsolete && previous.id != self.id {
             keys.extend(self.saved_keys(counters));
@@ -170,16 +172,16 @@ impl Bucket {
             });
             convert_level(from, to, is_obsolete, now);
             let pool = PoolKey { rule: self.id, key };
-            if previous.id != self.id && self.is_shared(counters) {
+            if previous.id != self.id && self.is_shared_with_peers(counters) {
                 // A lease from an earlier use of this ID ignores the new level.
                 counters
                     .pools()
-                    .with_pool(pool, None, |pool, _| pool.reset_account());
+                    .with_pool(pool, None, |pool, _| pool.reset_held_lease());
             } else if previous.id != self.id {
                 // Without an arbiter, a later limit of the client converts only its pool.
                 let (registers, shape) = to;
                 counters.pools().with_pool(pool, Some((shape, now)), |pool, _| {
-                    pool.update(shape, now);
+                    pool.advance_to(shape, now);
                     pool.load(registers, PoolSharing::default(), now);
                 });
             }
@@ -195,7 +197,7 @@ fn convert_level(
     is_obsolete: bool,
     now: UnixMillis,
 ) {
-    let (mut balance, saved) = (source.load_balance(from, now), target.level(now));
+    let (mut balance, saved) = (source.load_balance(from, now), target.bucket_level(now));
     balance.resize(from, to);
     balance.needs_new_epoch = is_obsolete || balance.saved_level.epoch > saved.epoch;
     balance.saved_level = saved;
@@ -228,14 +230,14 @@ fn override_shape(base: PoolShape, limit: &WindowLimit) -> Option<PoolShape> {
 }
 
 /// Returns the ID of a rule's bucket. It depends on the `period`, which is the unit of the level.
-pub(crate) fn bucket_id(ids: RuleIds, period: Period) -> RuleId {
+pub(crate) fn bucket_id(ids: RuleIdHasher, period: Period) -> RuleId {
     ids.id(&format!("rate/{period}"))
 }
 
 pub(crate) fn bucket_shape(rate: WindowLimit, burst: u64) -> PoolShape {
     PoolShape {
         capacity: burst,
-        rate: rate.limit.hits(),
+        tokens_per_period: rate.limit.hits(),
         period_millis: u64::try_from(rate.period.nominal().as_millis()).unwrap_or(u64::MAX),
     }
 }

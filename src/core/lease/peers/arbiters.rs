@@ -22,7 +22,7 @@ const NODES_PER_ARBITER: usize = 16;
 pub(crate) struct Candidate {
     pub(crate) node: OriginIndex,
     /// The hash of its replica ID.
-    pub(crate) hash: u64,
+    pub(crate) id_hash: u64,
     pub(crate) is_ready: bool,
 }
 
@@ -32,11 +32,11 @@ pub(crate) struct Arbiters {
     /// The arbiter of each group, with the hash of its replica ID.
     nodes: Vec<(OriginIndex, u64)>,
     /// Whether the scheme of version 0.3.0 applies: the first candidates share the keys by rendezvous hashing.
-    is_legacy: bool,
+    uses_legacy_layout: bool,
 }
 
 /// Returns the layout for a cluster of `nodes` nodes.
-pub(crate) fn layout_of(nodes: usize, has_legacy: bool) -> ArbiterLayout {
+pub(crate) fn layout_for_cluster_size(nodes: usize, has_legacy: bool) -> ArbiterLayout {
     ArbiterLayout::new(nodes.div_ceil(NODES_PER_ARBITER), has_legacy)
 }
 
@@ -56,23 +56,23 @@ pub(crate) fn common_layout(
 impl Arbiters {
     /// Chooses each group's arbiter from `candidates` (oldest first), preferring ready nodes and then members of the group.
     pub(crate) fn choose(candidates: &[Candidate], layout: ArbiterLayout) -> Self {
-        let (groups, is_legacy) = (layout.groups(), layout.is_legacy());
+        let (groups, is_legacy) = (layout.group_count(), layout.is_legacy());
         let mut candidates = candidates.to_vec();
         candidates.sort_by_key(|one| !one.is_ready);
         let first = |group| {
             candidates
                 .iter()
-                .min_by_key(|one| (!one.is_ready, group_of(one.hash, groups) != group))
+                .min_by_key(|one| (!one.is_ready, jump_hash_group(one.id_hash, groups) != group))
         };
         let chosen = if is_legacy && groups > 1 {
             Vec::from_iter(candidates.iter().take(groups))
         } else {
             (0..groups).filter_map(first).collect()
         };
-        let nodes = chosen.iter().map(|one| (one.node, one.hash)).collect();
+        let nodes = chosen.iter().map(|one| (one.node, one.id_hash)).collect();
         Self {
             nodes,
-            is_legacy: is_legacy && groups > 1,
+            uses_legacy_layout: is_legacy && groups > 1,
         }
     }
 
@@ -80,8 +80,8 @@ impl Arbiters {
         let weight = |hash: u64| SipHasher13::new_with_keys(hash, 0).hash(&key.0.to_le_bytes());
         let chosen = match *self.nodes {
             [ref only] => Some(only),
-            _ if self.is_legacy => self.nodes.iter().max_by_key(|(_, hash)| weight(*hash)),
-            _ => self.nodes.get(group_of(weight(0), self.nodes.len())),
+            _ if self.uses_legacy_layout => self.nodes.iter().max_by_key(|(_, hash)| weight(*hash)),
+            _ => self.nodes.get(jump_hash_group(weight(0), self.nodes.len())),
         };
         chosen.map(|(node, _)| *node)
     }
@@ -97,7 +97,7 @@ impl Arbiters {
 
 /// Returns the group of `hash` by jump consistent hashing (Lamping and Veach, 2014), in integers. A further group takes an
 /// equal part from each of the others.
-fn group_of(mut hash: u64, groups: usize) -> usize {
+fn jump_hash_group(mut hash: u64, groups: usize) -> usize {
     let (mut group, mut next) = (0, 0_u64);
     while next < groups as u64 {
         group = next;
@@ -113,10 +113,10 @@ mod tests {
 
     use super::*;
 
-    fn candidates(hashes: &[u64]) -> Vec<Candidate> {
+    fn build_candidates(hashes: &[u64]) -> Vec<Candidate> {
         let candidate = |(index, hash): (u16, &u64)| Candidate {
             node: OriginIndex(index),
-            hash: *hash,
+            id_hash: *hash,
             is_ready: hash % 5 > 0,
         };
         (0..).zip(hashes).map(candidate).collect()
@@ -127,13 +127,13 @@ mod tests {
         fn a_failure_moves_only_the_keys_of_that_node(
             hashes in proptest::collection::vec(any::<u64>(), 2..100), failed in 0..4_u16, key: u128,
         ) {
-            let (mut all, nodes, key) = (candidates(&hashes), hashes.len(), KeyHash(key));
-            let arbiter = Arbiters::choose(&all, layout_of(nodes, false)).for_key(key);
+            let (mut all, nodes, key) = (build_candidates(&hashes), hashes.len(), KeyHash(key));
+            let arbiter = Arbiters::choose(&all, layout_for_cluster_size(nodes, false)).for_key(key);
             all.retain(|candidate| candidate.node != OriginIndex(failed));
-            let next = Arbiters::choose(&all, layout_of(nodes, false)).for_key(key);
+            let next = Arbiters::choose(&all, layout_for_cluster_size(nodes, false)).for_key(key);
             prop_assert_eq!(next == arbiter, arbiter != Some(OriginIndex(failed)), "suspected");
             if nodes % NODES_PER_ARBITER != 1 {
-                prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes - 1, false)).for_key(key), next, "dead");
+                prop_assert_eq!(Arbiters::choose(&all, layout_for_cluster_size(nodes - 1, false)).for_key(key), next, "dead");
             }
         }
 
@@ -141,7 +141,7 @@ mod tests {
         fn nodes_with_different_members_use_one_layout_unless_they_have_an_old_peer(
             views in proptest::collection::vec((1..100_usize, proptest::bool::weighted(0.2)), 1..6),
         ) {
-            let announced = Vec::from_iter(views.iter().map(|(nodes, has_legacy)| layout_of(*nodes, *has_legacy)));
+            let announced = Vec::from_iter(views.iter().map(|(nodes, has_legacy)| layout_for_cluster_size(*nodes, *has_legacy)));
             let used = |local: &ArbiterLayout| common_layout(*local, announced.iter().copied());
             let (old, new): (Vec<&ArbiterLayout>, Vec<_>) = announced.iter().partition(|local| local.is_legacy());
             prop_assert!(old.iter().all(|local| used(local) == **local));
@@ -152,22 +152,22 @@ mod tests {
         fn with_old_nodes_the_oldest_share_the_keys_by_rendezvous_hashing(
             hashes in proptest::collection::vec(any::<u64>(), 2..100), key: u128,
         ) {
-            let mut all = candidates(&hashes);
+            let mut all = build_candidates(&hashes);
             for candidate in &mut all {
                 candidate.is_ready = true;
             }
-            let weight = |one: &&Candidate| SipHasher13::new_with_keys(one.hash, 0).hash(&key.to_le_bytes());
+            let weight = |one: &&Candidate| SipHasher13::new_with_keys(one.id_hash, 0).hash(&key.to_le_bytes());
             let expected = all[..all.len().div_ceil(16)].iter().max_by_key(weight).map(|one| one.node);
-            prop_assert_eq!(Arbiters::choose(&all, layout_of(all.len(), true)).for_key(KeyHash(key)), expected);
+            prop_assert_eq!(Arbiters::choose(&all, layout_for_cluster_size(all.len(), true)).for_key(KeyHash(key)), expected);
         }
     }
 
     #[test]
     fn groups_have_equal_parts_of_the_keys() {
-        let all = candidates(&Vec::from_iter(
+        let all = build_candidates(&Vec::from_iter(
             (0..64_u64).map(|index| SipHasher13::new().hash(&index.to_le_bytes())),
         ));
-        let arbiters = Arbiters::choose(&all, layout_of(all.len(), false));
+        let arbiters = Arbiters::choose(&all, layout_for_cluster_size(all.len(), false));
         assert_eq!(arbiters.nodes().count(), 4);
         for node in arbiters.nodes() {
             let keys = (0..4_000).filter(|key| arbiters.for_key(KeyHash(*key)) == Some(node));

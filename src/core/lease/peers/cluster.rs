@@ -8,13 +8,13 @@ use crate::gossip::log::version_log::OriginIndex;
 #[derive(Clone, Copy)]
 pub(crate) struct Cluster<'a> {
     /// The nodes that answer, the arbiter included, in ascending order. The unused leases of all others are written off.
-    pub(crate) reachable: &'a [OriginIndex],
+    pub(crate) reachable_nodes: &'a [OriginIndex],
     /// The reachable nodes that answer late. No request waits for them, so their unused leases are written off too.
-    pub(crate) lagging: &'a [OriginIndex],
+    pub(crate) lagging_nodes: &'a [OriginIndex],
     /// The cluster size that implicit leases are computed from, including unreachable nodes.
-    pub(crate) nodes: u64,
+    pub(crate) node_count: u64,
     /// The longest that a reachable node takes to answer.
-    pub(crate) timeout: Duration,
+    pub(crate) reply_timeout: Duration,
     /// The time after which a recall is sent again.
     pub(crate) retry_interval: Duration,
 }
@@ -22,12 +22,12 @@ pub(crate) struct Cluster<'a> {
 impl Cluster<'_> {
     /// Returns whether `node` is reachable and not lagging, so that requests wait for its replies.
     pub(crate) fn is_responsive(self, node: OriginIndex) -> bool {
-        self.reachable.binary_search(&node).is_ok() && !self.lagging.contains(&node)
+        self.reachable_nodes.binary_search(&node).is_ok() && !self.lagging_nodes.contains(&node)
     }
 
     /// Returns the nodes that are reachable and not lagging.
     pub(crate) fn responsive(self) -> impl Iterator<Item = OriginIndex> {
-        let reachable = self.reachable.iter().copied();
-        reachable.filter(move |node| !self.lagging.contains(node))
+        let reachable = self.reachable_nodes.iter().copied();
+        reachable.filter(move |node| !self.lagging_nodes.contains(node))
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use crate::gossip::codec::{ArbiterLayout, NodeCondition};
+use crate::gossip::codec::{ArbiterLayout, NodeHealth};
 use crate::lease::window::size::peer_timeout;
 
 /// The round-trip time assumed until the first echo, typical of a path between continents.
@@ -16,11 +16,11 @@ const RETRY_MARGIN: Duration = Duration::from_millis(10);
 /// A silent peer is probed this many times within its timeout, so packet loss does not make it a suspect.
 const PROBES_PER_TIMEOUT: u32 = 8;
 /// The minimum number of unanswered probes before a peer is suspected, since this node may be the one that stalled.
-const UNANSWERED_PROBES_MIN: u32 = 5;
+const UNANSWERED_PROBES_BEFORE_SUSPICION: u32 = 5;
 /// The consecutive losses of full-size probes that are tolerated. At 20% packet loss, they occur once in 400 times.
 const LARGE_PROBE_LOSSES_MAX: u32 = 6;
 /// The maximum reordering of frames. A timestamp further behind the newest comes from a clock that was set back.
-const REORDERING_MAX: Duration = Duration::from_secs(1);
+const FRAME_REORDERING_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// Returns the retransmission interval of a lease request. A request that needs a recall takes two round trips.
 pub(crate) fn retry_interval(round_trip: Duration) -> Duration {
@@ -31,26 +31,26 @@ pub(crate) fn retry_interval(round_trip: Duration) -> Duration {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Link {
     round_trip: Option<Duration>,
-    sampled_at: Duration,
+    round_trip_sampled_at: Duration,
     unanswered_probes: Option<UnansweredProbes>,
     is_suspected: bool,
     /// Full-size probes since the last one that was answered.
-    lost_large_probes: u32,
+    lost_large_probe_count: u32,
     /// The last time that a frame arrived while either node was not ready.
-    last_slow_frame_at: Option<Duration>,
-    condition: NodeCondition,
+    last_unhealthy_frame_at: Option<Duration>,
+    peer_health: NodeHealth,
     layout: ArbiterLayout,
-    announced_at: UnixMillis,
+    peer_health_announced_at: UnixMillis,
     /// Whether the peer is an older version whose frames carry no condition.
-    is_legacy: bool,
+    is_legacy_peer: bool,
     /// The time of a change of this node's condition or layout, until an echo shows that the peer knows of it.
-    condition_unconfirmed_since: Option<Duration>,
+    local_health_unacked_since: Option<Duration>,
 }
 
 /// The probes that were sent since the last echo.
 #[derive(Clone, Copy, Debug)]
 struct UnansweredProbes {
-    since: Duration,
+    first_sent_at: Duration,
     count: u32,
     retry_at: Duration,
 }
@@ -68,72 +68,74 @@ impl Link {
         self.is_suspected
     }
 
-    pub(crate) fn condition(&self) -> NodeCondition {
-        self.condition
+    pub(crate) fn peer_health(&self) -> NodeHealth {
+        self.peer_health
     }
 
     pub(crate) fn layout(&self) -> ArbiterLayout {
         self.layout
     }
 
-    pub(crate) fn is_legacy(&self) -> bool {
-        self.is_legacy
+    pub(crate) fn is_legacy_peer(&self) -> bool {
+        self.is_legacy_peer
     }
 
     /// Applies the condition and the layout in a frame, unless a later frame has overtaken it.
-    pub(crate) fn handle_condition(
+    pub(crate) fn handle_peer_health(
         &mut self,
-        condition: Option<NodeCondition>,
+        condition: Option<NodeHealth>,
         layout: ArbiterLayout,
         sent_at: UnixMillis,
     ) {
-        if sent_at >= self.announced_at || self.announced_at.since(sent_at) > REORDERING_MAX {
-            (self.condition, self.announced_at) = (condition.unwrap_or_default(), sent_at);
-            (self.layout, self.is_legacy) = (layout, condition.is_none());
+        if sent_at >= self.peer_health_announced_at
+            || self.peer_health_announced_at.since(sent_at) > FRAME_REORDERING_DELAY_MAX
+        {
+            (self.peer_health, self.peer_health_announced_at) = (condition.unwrap_or_default(), sent_at);
+            (self.layout, self.is_legacy_peer) = (layout, condition.is_none());
         }
-        if self.condition == NodeCondition::Lagging {
+        if self.peer_health == NodeHealth::Lagging {
             // The echoes of a lagging peer are late or lost, but it still uses its leases.
             (self.unanswered_probes, self.is_suspected) = (None, false);
         }
     }
 
     /// Records that this node's condition or layout has changed, which the peer must confirm with an echo.
-    pub(crate) fn await_confirmation(&mut self, now: Duration) {
-        self.condition_unconfirmed_since = Some(now);
+    pub(crate) fn expect_local_health_ack(&mut self, now: Duration) {
+        self.local_health_unacked_since = Some(now);
     }
 
-    pub(crate) fn is_condition_confirmed(&self) -> bool {
-        self.condition_unconfirmed_since.is_none()
+    pub(crate) fn is_local_health_acked(&self) -> bool {
+        self.local_health_unacked_since.is_none()
     }
 
     /// Returns whether the link needs an echo, and no probe is outstanding.
     pub(crate) fn needs_probe(&self) -> bool {
         self.unanswered_probes.is_none()
-            && (self.condition_unconfirmed_since.is_some() || self.round_trip.is_none())
+            && (self.local_health_unacked_since.is_some() || self.round_trip.is_none())
     }
 
     /// Returns how long the peer has not answered, or `None` if it is not suspected.
     pub(crate) fn suspected_for(&self, now: Duration) -> Option<Duration> {
         let probes = self.unanswered_probes.filter(|_| self.is_suspected)?;
-        Some(now.saturating_sub(probes.since))
+        Some(now.saturating_sub(probes.first_sent_at))
     }
 
     /// Records that a frame arrived while either node was not ready. Lost probes then say nothing about the path.
-    pub(crate) fn record_slow_frame(&mut self, now: Duration) {
-        (self.last_slow_frame_at, self.lost_large_probes) = (Some(now), 0);
+    pub(crate) fn record_frame_while_unhealthy(&mut self, now: Duration) {
+        (self.last_unhealthy_frame_at, self.lost_large_probe_count) = (Some(now), 0);
     }
 
-    pub(crate) fn last_slow_frame_at(&self) -> Option<Duration> {
-        self.last_slow_frame_at
+    pub(crate) fn last_unhealthy_frame_at(&self) -> Option<Duration> {
+        self.last_unhealthy_frame_at
     }
 
     /// Returns whether the last full-size probe had no echo, although small ones have.
     pub(crate) fn may_drop_large_frames(&self) -> bool {
-        self.lost_large_probes > 0 && self.unanswered_probes.is_none()
+        self.lost_large_probe_count > 0 && self.unanswered_probes.is_none()
     }
 
     pub(crate) fn drops_large_frames(&self) -> bool {
-        self.lost_large_probes > LARGE_PROBE_LOSSES_MAX && !self.is_suspected
+        self.lost_large_probe_count > LARGE_PROBE_LOSSES_MAX && !self.is_suspected
     }
 
     /// Returns when [`Link::handle_timeout`] must be called.
@@ -142,29 +144,29 @@ impl Link {
     }
 
     /// Records a probe that is sent now, and returns its timestamp.
-    pub(crate) fn probe(&mut self, is_large: bool, now: Duration) -> u64 {
+    pub(crate) fn record_probe_sent(&mut self, is_large: bool, now: Duration) -> u64 {
         let probe_at = now + self.expected_round_trip() * 5 / 4 + 2 * RETRY_MARGIN;
         self.unanswered_probes.get_or_insert(UnansweredProbes {
-            since: now,
+            first_sent_at: now,
             count: 0,
             retry_at: probe_at,
         });
         // The lowest bit marks a full-size probe.
         let timestamp = u64::try_from(now.as_micros()).unwrap_or(u64::MAX) & !1 | u64::from(is_large);
         if is_large {
-            self.lost_large_probes = self.lost_large_probes.saturating_add(1);
+            self.lost_large_probe_count = self.lost_large_probe_count.saturating_add(1);
         }
         timestamp
     }
 
     /// Handles an echo. If it `is_late` because one of the nodes has stalled or lags, it does not measure the path.
-    pub(crate) fn handle_echo(&mut self, timestamp: u64, is_late: bool, now: Duration) {
+    pub(crate) fn handle_probe_echo(&mut self, timestamp: u64, is_late: bool, now: Duration) {
         let sent = Duration::from_micros(timestamp & !1);
         // The timestamp is rounded down.
-        self.condition_unconfirmed_since
+        self.local_health_unacked_since
             .take_if(|since| *since < sent + Duration::from_micros(2));
         // One sample per round trip: a peer that resumes answers all its probes at once.
-        if !is_late && (self.sampled_at..=now).contains(&sent) {
+        if !is_late && (self.round_trip_sampled_at..=now).contains(&sent) {
             let sample = (now - sent).min(ROUND_TRIP_MAX);
             let known = self.round_trip.unwrap_or(sample);
             self.round_trip = Some(if sample < known {
@@ -172,10 +174,10 @@ impl Link {
             } else {
                 (3 * known + sample) / 4
             });
-            self.sampled_at = now;
+            self.round_trip_sampled_at = now;
         }
         if timestamp & 1 == 1 {
-            self.lost_large_probes = 0;
+            self.lost_large_probe_count = 0;
         }
         (self.unanswered_probes, self.is_suspected) = (None, false);
     }
@@ -190,8 +192,9 @@ impl Link {
         else {
             return false;
         };
-        self.is_suspected |=
-            !is_behind && probes.count >= UNANSWERED_PROBES_MIN && now >= probes.since + timeout;
+        self.is_suspected |= !is_behind
+            && probes.count >= UNANSWERED_PROBES_BEFORE_SUSPICION
+            && now >= probes.first_sent_at + timeout;
         probes.count = probes.count.saturating_add(1);
         // A suspected peer is used again soon after an outage, regardless of its round-trip time.
         let interval = if self.is_suspected {
@@ -215,16 +218,16 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn measured(round_trip: Duration) -> Link {
+    fn link_with_round_trip(round_trip: Duration) -> Link {
         let mut link = Link::default();
-        let timestamp = link.probe(false, Duration::ZERO);
-        link.handle_echo(timestamp, false, round_trip);
+        let timestamp = link.record_probe_sent(false, Duration::ZERO);
+        link.handle_probe_echo(timestamp, false, round_trip);
         link
     }
 
     /// Probes without an echo from `now` on, and returns the time until suspicion.
-    fn suspected_after(link: &mut Link, now: Duration) -> Duration {
-        link.probe(false, now);
+    fn measure_time_until_suspected(link: &mut Link, now: Duration) -> Duration {
+        link.record_probe_sent(false, now);
         loop {
             let at = link.poll_timeout().unwrap();
             assert!(link.handle_timeout(false, at));
@@ -237,32 +240,34 @@ mod tests {
     #[test]
     fn the_timeout_follows_the_round_trip_time() {
         for round_trip in [MS / 10, 20 * MS, 160 * MS] {
-            let (timeout, mut link) = (peer_timeout(round_trip), measured(round_trip));
-            let took = suspected_after(&mut link, 1_000 * MS);
+            let (timeout, mut link) = (peer_timeout(round_trip), link_with_round_trip(round_trip));
+            let took = measure_time_until_suspected(&mut link, 1_000 * MS);
             assert!(
                 (timeout..timeout * 5 / 4).contains(&took),
                 "{took:?} at {round_trip:?}"
             );
-            let timestamp = link.probe(false, 5_000 * MS);
-            link.handle_echo(timestamp, false, 5_000 * MS + round_trip);
+            let timestamp = link.record_probe_sent(false, 5_000 * MS);
+            link.handle_probe_echo(timestamp, false, 5_000 * MS + round_trip);
             assert!(!link.is_suspected() && link.poll_timeout().is_none());
         }
     }
 
     #[test]
     fn a_node_that_was_paused_does_not_suspect_its_peers() {
-        let mut link = measured(MS);
-        link.probe(false, 10 * MS);
+        let mut link = link_with_round_trip(MS);
+        link.record_probe_sent(false, 10 * MS);
         assert!(link.handle_timeout(false, 5_000 * MS));
         assert!(!link.is_suspected());
     }
 
     #[test]
     fn the_backlog_of_a_paused_peer_is_one_sample() {
-        let mut link = measured(MS);
-        let stamps: Vec<_> = (1..20).map(|at| link.probe(false, at * 100 * MS)).collect();
+        let mut link = link_with_round_trip(MS);
+        let stamps: Vec<_> = (1..20)
+            .map(|at| link.record_probe_sent(false, at * 100 * MS))
+            .collect();
         for timestamp in stamps {
-            link.handle_echo(timestamp, false, 5_000 * MS);
+            link.handle_probe_echo(timestamp, false, 5_000 * MS);
         }
         assert_eq!(link.round_trip(), Some((3 * MS + ROUND_TRIP_MAX) / 4));
     }
@@ -270,34 +275,34 @@ mod tests {
     #[test]
     fn an_overtaken_frame_does_not_change_the_condition() {
         let (mut link, layout) = (Link::default(), ArbiterLayout::new(2, false));
-        link.handle_condition(Some(NodeCondition::Recovering), layout, UnixMillis(5_000));
-        link.handle_condition(
-            Some(NodeCondition::Ready),
+        link.handle_peer_health(Some(NodeHealth::Recovering), layout, UnixMillis(5_000));
+        link.handle_peer_health(
+            Some(NodeHealth::Ready),
             ArbiterLayout::default(),
             UnixMillis(4_999),
         );
         assert_eq!(
-            (link.condition(), link.layout()),
-            (NodeCondition::Recovering, layout)
+            (link.peer_health(), link.layout()),
+            (NodeHealth::Recovering, layout)
         );
-        link.handle_condition(None, ArbiterLayout::default(), UnixMillis(3_000));
-        assert!(link.condition() == NodeCondition::Ready && link.is_legacy());
+        link.handle_peer_health(None, ArbiterLayout::default(), UnixMillis(3_000));
+        assert!(link.peer_health() == NodeHealth::Ready && link.is_legacy_peer());
     }
 
     #[test]
     fn lost_large_probes_are_reported_until_one_is_answered() {
-        let mut link = measured(MS);
+        let mut link = link_with_round_trip(MS);
         for second in 1..=LARGE_PROBE_LOSSES_MAX + 1 {
             assert!(!link.drops_large_frames());
             let now = second * 1_000 * MS;
-            link.probe(true, now);
-            let small = link.probe(false, now);
-            link.handle_echo(small, false, now + MS);
+            link.record_probe_sent(true, now);
+            let small = link.record_probe_sent(false, now);
+            link.handle_probe_echo(small, false, now + MS);
             assert!(link.may_drop_large_frames());
         }
         assert!(link.drops_large_frames());
-        let large = link.probe(true, 20_000 * MS);
-        link.handle_echo(large, false, 20_001 * MS);
+        let large = link.record_probe_sent(true, 20_000 * MS);
+        link.handle_probe_echo(large, false, 20_001 * MS);
         assert!(!link.drops_large_frames() && !link.may_drop_large_frames());
     }
 }

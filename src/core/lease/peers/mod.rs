@@ -18,15 +18,15 @@ use crate::counters::Counters;
 use peer_set::Peers;
 
 /// The peers, counters and time that each type of lease needs to handle one event.
-pub(crate) struct Context<'a> {
+pub(crate) struct LeaseContext<'a> {
     pub(crate) peers: &'a mut Peers,
     pub(crate) counters: &'a Counters,
     pub(crate) now: Now,
 }
 
 impl Peers {
-    pub(crate) fn context<'a>(&'a mut self, counters: &'a Counters, now: Now) -> Context<'a> {
+    pub(crate) fn context<'a>(&'a mut self, counters: &'a Counters, now: Now) -> LeaseContext<'a> {
         let peers = self;
-        Context { peers, counters, now }
+        LeaseContext { peers, counters, now }
     }
 }

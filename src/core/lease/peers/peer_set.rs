@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use weir_rules::{KeyHash, Now, RowKey, UnixMillis};
 
-use super::arbiters::{Arbiters, Candidate, common_layout, layout_of};
+use super::arbiters::{Arbiters, Candidate, common_layout, layout_for_cluster_size};
 use super::cluster::Cluster;
 use super::link::{Link, retry_interval};
-use crate::gossip::codec::{ArbiterLayout, LeaseFrame, LeaseMessage, NodeCondition};
+use crate::gossip::codec::{ArbiterLayout, LeaseFrame, LeaseMessage, NodeHealth};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{LOCAL, Origin, Origins};
 use crate::gossip::send::outbox::{LeaseBatch, Outbox};
@@ -23,7 +23,7 @@ const PROBES_PER_TICK: usize = 16;
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 const BATCH_BURST: u32 = 16;
 /// The slots of a silent node are written off after this time, even if other nodes still hear from it.
-pub(crate) const WRITE_OFF_AFTER: Duration = Duration::from_secs(3);
+pub(crate) const SILENT_NODE_SLOT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The peers that take part in leases: their links, the current arbiters, and the queued messages.
 #[derive(Default)]
@@ -34,24 +34,24 @@ pub(crate) struct Peers {
     /// Messages between the holder and the arbiter in this node.
     pub(crate) loopback_messages: Vec<(RowKey, LeaseMessage)>,
     /// The requests and the recalls sent since the start.
-    pub(crate) requests_sent: u64,
+    pub(crate) lease_requests_sent: u64,
     pub(crate) recalls_sent: u64,
     links: BTreeMap<OriginIndex, Link>,
     /// The links that await an echo.
-    awaiting_echo: BTreeSet<OriginIndex>,
+    links_awaiting_echo: BTreeSet<OriginIndex>,
     /// This node and the peers that are not suspected, in ascending order.
-    reachable: Vec<OriginIndex>,
+    reachable_nodes: Vec<OriginIndex>,
     /// The peers that requests do not wait for. A lagging arbiter waits for all, because no node is faster.
-    lagging: Vec<OriginIndex>,
+    lagging_nodes: Vec<OriginIndex>,
     arbiters: Arbiters,
     /// The arbiters that peers would choose without this node.
     standbys: Arbiters,
     /// The last announced condition of this node.
-    condition: NodeCondition,
+    local_health: NodeHealth,
     /// The layout computed from this node's members, and whether it has yet to be announced.
     layout: ArbiterLayout,
     is_layout_new: bool,
-    condition_changed_at: UnixMillis,
+    local_health_changed_at: UnixMillis,
     /// Whether any peer is an older version that does not support conditions.
     has_legacy_peers: bool,
     max_round_trip: Duration,
@@ -59,7 +59,7 @@ pub(crate) struct Peers {
     /// Whether a message in `outgoing` must be sent without waiting for a batch.
     has_urgent_message: bool,
     batch_pacer: Option<Pacer>,
-    last_client: Option<KeyHash>,
+    last_message_key: Option<KeyHash>,
     next_probe: (Duration, OriginIndex),
     probed_all_at: Option<Duration>,
 }
@@ -73,7 +73,7 @@ impl Peers {
     ) -> Vec<OriginIndex> {
         let gone = self.links.extract_if(.., |peer, _| !members.contains(peer));
         let gone = Vec::from_iter(gone.map(|(peer, _)| peer));
-        self.awaiting_echo.retain(|peer| members.contains(peer));
+        self.links_awaiting_echo.retain(|peer| members.contains(peer));
         self.outgoing.retain(|peer, _| members.contains(peer));
         for peer in members {
             self.links.entry(*peer).or_default();
@@ -85,32 +85,33 @@ impl Peers {
     /// Chooses the oldest ready nodes as arbiters, so that a joining node displaces none and every arbiter has caught up.
     fn choose_arbiters(&mut self, origins: &Origins) {
         let answering = self.links.iter().filter(|(_, link)| !link.is_suspected());
-        self.reachable = Vec::from_iter(std::iter::once(LOCAL).chain(answering.map(|(peer, _)| *peer)));
-        self.has_legacy_peers = self.links.values().any(Link::is_legacy);
-        let nodes = self.reachable.iter();
+        self.reachable_nodes = Vec::from_iter(std::iter::once(LOCAL).chain(answering.map(|(peer, _)| *peer)));
+        self.has_legacy_peers = self.links.values().any(Link::is_legacy_peer);
+        let nodes = self.reachable_nodes.iter();
         let mut by_age = Vec::from_iter(nodes.filter_map(|node| Some((*node, origins.get(*node)?))));
         by_age.sort_unstable_by_key(|(_, origin)| (origin.id().generation, origin.id()));
         let candidate = |(node, origin): (OriginIndex, &Origin)| Candidate {
             node,
-            hash: origin.hash(),
-            is_ready: self.link(node).map_or(self.condition, Link::condition) == NodeCondition::Ready,
+            id_hash: origin.id_hash(),
+            is_ready: self.link(node).map_or(self.local_health, Link::peer_health) == NodeHealth::Ready,
         };
         let mut candidates = Vec::from_iter(by_age.into_iter().map(candidate));
-        let own = layout_of(self.links.len() + 1, self.has_legacy_peers);
+        let own = layout_for_cluster_size(self.links.len() + 1, self.has_legacy_peers);
         self.is_layout_new |= std::mem::replace(&mut self.layout, own) != own;
-        let links = self.reachable.iter().filter_map(|node| self.link(*node));
+        let links = self.reachable_nodes.iter().filter_map(|node| self.link(*node));
         let layout = common_layout(own, links.map(Link::layout));
         self.arbiters = Arbiters::choose(&candidates, layout);
         candidates.retain(|candidate| candidate.node != LOCAL);
         self.standbys = Arbiters::choose(&candidates, layout);
         let lags = |node: &OriginIndex| {
-            !self.is_lagging() && self.link(*node).map(Link::condition) == Some(NodeCondition::Lagging)
+            !self.is_local_node_lagging()
+                && self.link(*node).map(Link::peer_health) == Some(NodeHealth::Lagging)
         };
-        self.lagging = self.reachable.iter().copied().filter(lags).collect();
-        self.update_round_trip();
+        self.lagging_nodes = self.reachable_nodes.iter().copied().filter(lags).collect();
+        self.update_max_round_trip();
     }
 
-    fn update_round_trip(&mut self) {
+    fn update_max_round_trip(&mut self) {
         let answering = self.links.values().filter(|link| !link.is_suspected());
         self.max_round_trip = answering.map(Link::expected_round_trip).max().unwrap_or_default();
     }
@@ -126,52 +127,52 @@ impl Peers {
     }
 
     /// Returns whether this node is not ready and has left `key` to another arbiter. Peers learn that from its next frame.
-    pub(crate) fn has_yielded_key(&self, key: KeyHash) -> bool {
-        self.condition != NodeCondition::Ready && self.arbiter(key) != LOCAL
+    pub(crate) fn has_ceded_arbitration(&self, key: KeyHash) -> bool {
+        self.local_health != NodeHealth::Ready && self.arbiter(key) != LOCAL
     }
 
     /// Announces the condition of this node. Returns whether it has changed.
-    pub(crate) fn set_condition(&mut self, condition: NodeCondition, origins: &Origins, now: Now) -> bool {
+    pub(crate) fn set_local_health(&mut self, condition: NodeHealth, origins: &Origins, now: Now) -> bool {
         // All nodes must choose the same arbiter.
         let condition = if self.has_legacy_peers {
-            NodeCondition::Ready
+            NodeHealth::Ready
         } else {
             condition
         };
-        let has_changed = std::mem::replace(&mut self.condition, condition) != condition;
+        let has_changed = std::mem::replace(&mut self.local_health, condition) != condition;
         if has_changed {
             self.choose_arbiters(origins);
-            self.announce_change(now);
+            self.announce_health_and_layout(now);
         }
         has_changed
     }
 
     /// Tells all peers of a new condition or layout, until each has confirmed it.
-    pub(crate) fn announce_change(&mut self, now: Now) {
-        self.condition_changed_at = now.wall;
+    pub(crate) fn announce_health_and_layout(&mut self, now: Now) {
+        self.local_health_changed_at = now.wall;
         for (peer, link) in &mut self.links {
-            link.await_confirmation(now.monotonic);
-            self.outgoing.entry(*peer).or_default().wants_echo = true;
+            link.expect_local_health_ack(now.monotonic);
+            self.outgoing.entry(*peer).or_default().wants_probe_echo = true;
         }
         self.has_urgent_message = true;
     }
 
-    pub(crate) fn is_condition_confirmed(&self) -> bool {
-        self.links.values().all(Link::is_condition_confirmed)
+    pub(crate) fn is_local_health_acked(&self) -> bool {
+        self.links.values().all(Link::is_local_health_acked)
     }
 
     /// Returns whether this node has announced that it is lagging.
-    pub(crate) fn is_lagging(&self) -> bool {
-        self.condition == NodeCondition::Lagging
+    pub(crate) fn is_local_node_lagging(&self) -> bool {
+        self.local_health == NodeHealth::Lagging
     }
 
     /// Returns the cluster as this node sees it as an arbiter.
     pub(crate) fn cluster(&self) -> Cluster<'_> {
         Cluster {
-            reachable: &self.reachable,
-            lagging: &self.lagging,
-            nodes: self.cluster_size_range.0,
-            timeout: self.timeout(),
+            reachable_nodes: &self.reachable_nodes,
+            lagging_nodes: &self.lagging_nodes,
+            node_count: self.cluster_size_range.0,
+            reply_timeout: self.reply_timeout(),
             retry_interval: retry_interval(self.max_round_trip),
         }
     }
@@ -182,17 +183,17 @@ impl Peers {
     }
 
     /// Returns the number of nodes that take part, this one included.
-    pub(crate) fn nodes(&self) -> u64 {
+    pub(crate) fn node_count(&self) -> u64 {
         self.links.len() as u64 + 1
     }
 
-    pub(crate) fn reachable(&self) -> &[OriginIndex] {
-        &self.reachable
+    pub(crate) fn reachable_nodes(&self) -> &[OriginIndex] {
+        &self.reachable_nodes
     }
 
     /// Returns the peers that are suspected, and have been silent for less than `limit`.
-    pub(crate) fn suspects(&self, limit: Duration, now: Duration) -> Vec<OriginIndex> {
-        if self.reachable.len() > self.links.len() {
+    pub(crate) fn recently_suspected_peers(&self, limit: Duration, now: Duration) -> Vec<OriginIndex> {
+        if self.reachable_nodes.len() > self.links.len() {
             return Vec::new();
         }
         let is_recent = |link: &Link| link.suspected_for(now).is_some_and(|silence| silence < limit);
@@ -217,7 +218,7 @@ impl Peers {
         self.max_round_trip
     }
 
-    pub(crate) fn timeout(&self) -> Duration {
+    pub(crate) fn reply_timeout(&self) -> Duration {
         peer_timeout(self.max_round_trip)
     }
 
@@ -230,7 +231,7 @@ impl Peers {
 
     /// Queues a message for `peer`.
     pub(crate) fn send(&mut self, peer: OriginIndex, row: RowKey, message: LeaseMessage) {
-        self.requests_sent += u64::from(message.is_request());
+        self.lease_requests_sent += u64::from(message.is_request());
         self.recalls_sent += u64::from(message.is_recall());
         if peer == LOCAL {
             return self.loopback_messages.push((row, message));
@@ -238,22 +239,22 @@ impl Peers {
         let batch = self.outgoing.entry(peer).or_default();
         // The requests of a single client gain nothing by batching.
         self.has_urgent_message |=
-            self.last_client.replace(row.key) == Some(row.key) && batch.messages.is_empty();
+            self.last_message_key.replace(row.key) == Some(row.key) && batch.messages.is_empty();
         batch.messages.push((row, message));
-        batch.wants_echo |= message.is_request() || message.is_recall();
+        batch.wants_probe_echo |= message.is_request() || message.is_recall();
         self.has_urgent_message |= !message.is_request();
     }
 
     fn probe(&mut self, peer: OriginIndex, is_large: bool) {
         let batch = self.outgoing.entry(peer).or_default();
-        batch.wants_echo = true;
-        batch.is_padded |= is_large;
+        batch.wants_probe_echo = true;
+        batch.is_probe_padded |= is_large;
         self.has_urgent_message = true;
     }
 
     /// Handles the timestamps, the condition and the layout in a frame. If this node `is_behind`, the frame has waited in its socket.
     /// Returns whether the arbiters may have changed.
-    pub(crate) fn handle_header(
+    pub(crate) fn handle_frame_header(
         &mut self,
         peer: OriginIndex,
         frame: &LeaseFrame,
@@ -261,29 +262,29 @@ impl Peers {
         origins: &Origins,
         now: Duration,
     ) -> bool {
-        if frame.probe.is_some() {
-            self.outgoing.entry(peer).or_default().echo = frame.probe;
+        if frame.probe_timestamp.is_some() {
+            self.outgoing.entry(peer).or_default().echoed_probe_timestamp = frame.probe_timestamp;
             self.has_urgent_message = true;
         }
         let Some(link) = self.links.get_mut(&peer) else {
             return false;
         };
         let status = |link: &Link| {
-            let announced = (link.condition(), link.layout(), link.is_legacy());
+            let announced = (link.peer_health(), link.layout(), link.is_legacy_peer());
             (announced, link.is_suspected())
         };
         let (was_suspected, before) = (link.is_suspected(), status(link));
-        link.handle_condition(frame.condition, frame.layout, frame.sent_at);
-        if link.condition() != NodeCondition::Ready || self.condition != NodeCondition::Ready {
-            link.record_slow_frame(now);
+        link.handle_peer_health(frame.sender_health, frame.layout, frame.sent_at);
+        if link.peer_health() != NodeHealth::Ready || self.local_health != NodeHealth::Ready {
+            link.record_frame_while_unhealthy(now);
         }
-        if let Some(stamp) = frame.echo {
-            let is_late = is_behind || was_suspected || link.condition() == NodeCondition::Lagging;
-            link.handle_echo(stamp, is_late, now);
+        if let Some(stamp) = frame.echoed_timestamp {
+            let is_late = is_behind || was_suspected || link.peer_health() == NodeHealth::Lagging;
+            link.handle_probe_echo(stamp, is_late, now);
             self.max_round_trip = self.max_round_trip.max(link.expected_round_trip());
         }
         if link.poll_timeout().is_none() {
-            self.awaiting_echo.remove(&peer);
+            self.links_awaiting_echo.remove(&peer);
         }
         let has_changed = before != status(link);
         if has_changed {
@@ -300,7 +301,7 @@ impl Peers {
         now: Duration,
     ) -> Option<OriginIndex> {
         let (mut due, mut suspect) = (Vec::new(), None);
-        for peer in &self.awaiting_echo {
+        for peer in &self.links_awaiting_echo {
             let Some(link) = self.links.get_mut(peer) else {
                 continue;
             };
@@ -326,7 +327,7 @@ impl Peers {
 
     /// Probes new peers, and sends full-size probes to the others round robin.
     pub(crate) fn handle_tick(&mut self, now: Duration) {
-        self.update_round_trip();
+        self.update_max_round_trip();
         let awaited = self.links.iter().filter(|(_, link)| link.needs_probe());
         for peer in Vec::from_iter(awaited.take(PROBES_PER_TICK).map(|(peer, _)| *peer)) {
             self.probe(peer, false);
@@ -346,7 +347,7 @@ impl Peers {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        let probed = self.awaiting_echo.iter();
+        let probed = self.links_awaiting_echo.iter();
         let probes = probed.filter_map(|peer| self.links.get(peer)?.poll_timeout());
         let batch = (!self.outgoing.is_empty())
             .then(|| self.batch_pacer.map_or(Duration::ZERO, |pacer| pacer.ready_at()));
@@ -356,7 +357,7 @@ impl Peers {
     /// Moves the queued messages into frames, unless they wait for a batch.
     pub(crate) fn flush(&mut self, outbox: &mut Outbox, origins: &Origins, now: Now) {
         if std::mem::take(&mut self.is_layout_new) {
-            self.announce_change(now);
+            self.announce_health_and_layout(now);
         }
         let pacer = Pacer::new(BATCH_INTERVAL, BATCH_BURST);
         let batches = self.batch_pacer.get_or_insert(pacer);
@@ -365,19 +366,19 @@ impl Peers {
         }
         self.has_urgent_message = false;
         // Peers order conditions by the time in their frames, so a new one must not share a millisecond with the last.
-        let wall = UnixMillis(now.wall.0 + u64::from(now.wall == self.condition_changed_at));
+        let wall = UnixMillis(now.wall.0 + u64::from(now.wall == self.local_health_changed_at));
         let now = Now { wall, ..now };
         for (peer, batch) in std::mem::take(&mut self.outgoing) {
             let Some(address) = origins.get(peer).and_then(Origin::address) else {
                 continue;
             };
-            let link = self.links.get_mut(&peer).filter(|_| batch.wants_echo);
-            let probe = link.map(|link| link.probe(batch.is_padded, now.monotonic));
+            let link = self.links.get_mut(&peer).filter(|_| batch.wants_probe_echo);
+            let probe = link.map(|link| link.record_probe_sent(batch.is_probe_padded, now.monotonic));
             if probe.is_some() {
-                self.awaiting_echo.insert(peer);
+                self.links_awaiting_echo.insert(peer);
             }
             let batch = LeaseBatch {
-                condition: self.condition,
+                health: self.local_health,
                 layout: self.layout,
                 ..batch
             };

@@ -12,15 +12,15 @@ use std::time::Duration;
 use weir_rules::Now;
 
 use crate::gossip::clock_steps::TimeNotice;
-use crate::gossip::codec::NodeCondition;
+use crate::gossip::codec::NodeHealth;
 use crate::gossip::heartbeat::{BEAT_INTERVAL, STALL_THRESHOLD};
 
 /// The stall duration after which the socket may have overflowed. It also limits the time spent draining the socket.
-const LONG_STALL: Duration = Duration::from_millis(500);
+const LONG_STALL_THRESHOLD: Duration = Duration::from_millis(500);
 /// The longest that requests wait for a peer's counts after a long stall. Peers may have declared this node dead.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// A node whose socket has not been empty for this long is lagging.
-const BACKLOG_TIME_MAX: Duration = Duration::from_millis(150);
+const SOCKET_BACKLOG_TIME_MAX: Duration = Duration::from_millis(150);
 /// The interval of the timer that distinguishes a pause from idle time.
 const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The shortest pause that counts. A decision can wait for an arbiter five times, so shorter ones add less than 300 ms.
@@ -29,26 +29,26 @@ const PAUSE_MIN: Duration = Duration::from_millis(60);
 const PAUSES_UNTIL_THROTTLED: u32 = 4;
 const CPU_QUOTA_MAX: Duration = Duration::from_millis(90);
 /// How long the lagging and recovering conditions outlast their cause. Each change of the latter can move keys.
-const LAGGING_PERIOD: Duration = Duration::from_secs(1);
-const RECOVERY_PERIOD: Duration = Duration::from_secs(5);
+const LAGGING_STATE_DURATION: Duration = Duration::from_secs(1);
+const RECOVERING_STATE_DURATION: Duration = Duration::from_secs(5);
 
 /// Detects stalls, socket backlog and CPU throttling of the gossip thread.
 #[derive(Debug, Default)]
 pub(crate) struct StallDetector {
     /// The time of the gossip thread's last iteration; `None` without peers.
-    last_iteration: Option<Now>,
+    last_iteration_at: Option<Now>,
     /// The end of a long stall, until this node has caught up.
     resumed_at: Option<Duration>,
     socket_drained_at: Duration,
     phase: StallPhase,
     /// Whether peers may have written off this node's leases during the stall.
-    may_be_suspected: bool,
+    may_be_suspected_by_peers: bool,
     /// The deadline for the next iteration.
     pause_check_at: Option<Duration>,
     has_new_probe: bool,
     /// The number of pauses in a row, and the end of the last.
-    pauses: u32,
-    paused_until: Duration,
+    consecutive_pause_count: u32,
+    last_pause_ended_at: Duration,
     lagging_until: Duration,
     recovering_until: Duration,
 }
@@ -58,7 +58,7 @@ enum StallPhase {
     #[default]
     Running,
     /// The node is reading the datagrams that arrived during a stall.
-    Draining { since: Duration },
+    DrainingSocket { since: Duration },
     /// The node is waiting for a peer to send the counts that it has missed.
     CatchingUp,
     /// The node is waiting for the hits that peers admit until they hear from it again.
@@ -84,43 +84,43 @@ pub(crate) struct StallActions {
 
 impl StallDetector {
     /// Records an iteration of the gossip thread. After this node gives up its leases, requests wait for the `settling` time.
-    pub(crate) fn handle_iteration(
+    pub(crate) fn handle_gossip_iteration(
         &mut self,
         status: GossipStatus,
         settling: impl Fn() -> Duration,
         time: Now,
     ) -> StallActions {
         let mut reaction = StallActions::default();
-        let (now, last) = (time.monotonic, self.last_iteration.replace(time));
+        let (now, last) = (time.monotonic, self.last_iteration_at.replace(time));
         // The monotonic clock stops while the machine is suspended.
         let gap = last.map_or(Duration::ZERO, |last| {
             now.saturating_sub(last.monotonic).max(time.wall.since(last.wall))
         });
-        if gap > STALL_THRESHOLD && !matches!(self.phase, StallPhase::Draining { .. }) {
-            (self.phase, self.socket_drained_at) = (StallPhase::Draining { since: now }, now);
+        if gap > STALL_THRESHOLD && !matches!(self.phase, StallPhase::DrainingSocket { .. }) {
+            (self.phase, self.socket_drained_at) = (StallPhase::DrainingSocket { since: now }, now);
         }
-        if gap > LONG_STALL && self.resumed_at.replace(now).is_none() {
+        if gap > LONG_STALL_THRESHOLD && self.resumed_at.replace(now).is_none() {
             reaction.notice = Some(TimeNotice::StoodStill(gap));
         }
         // The socket may have been read before the stall.
         let is_drained = status.is_socket_empty && gap <= STALL_THRESHOLD;
         if is_drained || last.is_none() {
             self.socket_drained_at = now;
-        } else if now > self.socket_drained_at + BACKLOG_TIME_MAX {
+        } else if now > self.socket_drained_at + SOCKET_BACKLOG_TIME_MAX {
             self.mark_lagging(now);
         }
-        self.count_pauses(gap, now);
+        self.record_iteration_gap(gap, now);
         let settle = || StallPhase::AwaitingPeerHits {
             until: now + settling(),
         };
         match self.phase {
-            StallPhase::Draining { since } => {
+            StallPhase::DrainingSocket { since } => {
                 // A full socket drops probes.
-                self.may_be_suspected |= !status.is_socket_empty || gap > LONG_STALL;
-                if is_drained || now >= since + LONG_STALL && gap <= LONG_STALL {
+                self.may_be_suspected_by_peers |= !status.is_socket_empty || gap > LONG_STALL_THRESHOLD;
+                if is_drained || now >= since + LONG_STALL_THRESHOLD && gap <= LONG_STALL_THRESHOLD {
                     self.phase = StallPhase::Running;
-                    if std::mem::take(&mut self.may_be_suspected) {
-                        (self.phase, self.recovering_until) = (settle(), now + RECOVERY_PERIOD);
+                    if std::mem::take(&mut self.may_be_suspected_by_peers) {
+                        (self.phase, self.recovering_until) = (settle(), now + RECOVERING_STATE_DURATION);
                         reaction.must_give_up_leases = true;
                     }
                     if self.resumed_at.is_some() {
@@ -151,35 +151,38 @@ impl StallDetector {
     }
 
     fn mark_lagging(&mut self, now: Duration) {
-        (self.lagging_until, self.recovering_until) = (now + LAGGING_PERIOD, now + RECOVERY_PERIOD);
+        (self.lagging_until, self.recovering_until) =
+            (now + LAGGING_STATE_DURATION, now + RECOVERING_STATE_DURATION);
     }
 
     /// Counts the `gap` before this iteration as a pause if it is long and a timer was set, and sets the next timer.
-    fn count_pauses(&mut self, gap: Duration, now: Duration) {
-        if now > self.paused_until + CPU_QUOTA_MAX + gap {
-            self.pauses = 0;
+    fn record_iteration_gap(&mut self, gap: Duration, now: Duration) {
+        if now > self.last_pause_ended_at + CPU_QUOTA_MAX + gap {
+            self.consecutive_pause_count = 0;
         }
         if self.pause_check_at.is_some() && gap >= PAUSE_MIN {
-            (self.pauses, self.paused_until) = (self.pauses.saturating_add(1), now);
-            if self.pauses >= PAUSES_UNTIL_THROTTLED {
+            (self.consecutive_pause_count, self.last_pause_ended_at) =
+                (self.consecutive_pause_count.saturating_add(1), now);
+            if self.consecutive_pause_count >= PAUSES_UNTIL_THROTTLED {
                 self.mark_lagging(now);
             }
         }
         self.pause_check_at.take_if(|at| *at <= now);
-        if std::mem::take(&mut self.has_new_probe) || self.pauses > 0 {
+        if std::mem::take(&mut self.has_new_probe) || self.consecutive_pause_count > 0 {
             self.pause_check_at = Some(now + PAUSE_CHECK_INTERVAL);
         }
     }
 
     pub(crate) fn handle_probe(&mut self, now: Duration) {
         self.has_new_probe = true;
-        self.may_be_suspected |= self.is_draining(now);
+        self.may_be_suspected_by_peers |= self.is_draining_socket(now);
     }
 
     /// Returns whether a stall has just ended, and its consequences are not known yet.
-    pub(crate) fn is_draining(&self, now: Duration) -> bool {
+    pub(crate) fn is_draining_socket(&self, now: Duration) -> bool {
         let is_overdue = |last: Now| now > last.monotonic + STALL_THRESHOLD;
-        matches!(self.phase, StallPhase::Draining { .. }) || self.last_iteration.is_some_and(is_overdue)
+        matches!(self.phase, StallPhase::DrainingSocket { .. })
+            || self.last_iteration_at.is_some_and(is_overdue)
     }
 
     /// Returns whether requests could use leases as of the last iteration.
@@ -190,26 +193,26 @@ impl StallDetector {
     /// Returns whether echoes may be waiting in the socket, so that the silence of a peer proves nothing.
     pub(crate) fn has_socket_backlog(&self, now: Duration) -> bool {
         let left_backlog = |last: Now| self.socket_drained_at < last.monotonic;
-        self.is_draining(now) || self.last_iteration.is_some_and(left_backlog)
+        self.is_draining_socket(now) || self.last_iteration_at.is_some_and(left_backlog)
     }
 
-    pub(crate) fn condition(&self, now: Duration) -> NodeCondition {
+    pub(crate) fn health(&self, now: Duration) -> NodeHealth {
         if now < self.lagging_until {
-            NodeCondition::Lagging
+            NodeHealth::Lagging
         } else if now < self.recovering_until {
-            NodeCondition::Recovering
+            NodeHealth::Recovering
         } else {
-            NodeCondition::Ready
+            NodeHealth::Ready
         }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         let phase = match self.phase {
             StallPhase::Running | StallPhase::CatchingUp => None,
-            StallPhase::Draining { .. } => Some(Duration::ZERO),
+            StallPhase::DrainingSocket { .. } => Some(Duration::ZERO),
             StallPhase::AwaitingPeerHits { until } => Some(until),
         };
-        let beat = self.last_iteration.map(|last| last.monotonic + BEAT_INTERVAL);
+        let beat = self.last_iteration_at.map(|last| last.monotonic + BEAT_INTERVAL);
         [phase, beat, self.pause_check_at].into_iter().flatten().min()
     }
 }
@@ -228,21 +231,25 @@ mod tests {
         is_caught_up: true,
     };
 
-    fn iterate(detector: &mut StallDetector, status: GossipStatus, millis: u32) -> StallActions {
+    fn run_detector_iteration(
+        detector: &mut StallDetector,
+        status: GossipStatus,
+        millis: u32,
+    ) -> StallActions {
         let now = Now {
             monotonic: millis * MS,
             wall: UnixMillis(millis.into()),
         };
-        detector.handle_iteration(status, || 10 * MS, now)
+        detector.handle_gossip_iteration(status, || 10 * MS, now)
     }
 
     /// Returns a detector that has just read `probes` after a stall of `millis`, and its reaction.
-    fn after_stall(millis: u32, probes: u32) -> (StallDetector, StallActions) {
+    fn simulate_stall(millis: u32, probes: u32) -> (StallDetector, StallActions) {
         let mut detector = StallDetector::default();
-        iterate(&mut detector, IDLE_STATUS, 0);
+        run_detector_iteration(&mut detector, IDLE_STATUS, 0);
         (0..probes).for_each(|_| detector.handle_probe(millis * MS));
-        assert!(!iterate(&mut detector, IDLE_STATUS, millis).must_give_up_leases);
-        let reaction = iterate(&mut detector, IDLE_STATUS, millis + 1);
+        assert!(!run_detector_iteration(&mut detector, IDLE_STATUS, millis).must_give_up_leases);
+        let reaction = run_detector_iteration(&mut detector, IDLE_STATUS, millis + 1);
         (detector, reaction)
     }
 
@@ -250,7 +257,7 @@ mod tests {
     fn a_node_gives_up_its_leases_only_if_peers_can_have_written_them_off() {
         assert!(STALL_THRESHOLD < peer_timeout(Duration::ZERO));
         for (millis, probes, expected) in [(180, 9, false), (181, 1, true), (500, 0, false), (501, 0, true)] {
-            let (detector, reaction) = after_stall(millis, probes);
+            let (detector, reaction) = simulate_stall(millis, probes);
             assert_eq!(
                 (
                     reaction.must_give_up_leases,
@@ -265,12 +272,12 @@ mod tests {
 
     #[test]
     fn after_a_stall_requests_wait_briefly_and_the_node_recovers_for_five_seconds() {
-        let (mut detector, _) = after_stall(400, 6);
+        let (mut detector, _) = simulate_stall(400, 6);
         assert_eq!(detector.poll_timeout(), Some(411 * MS));
-        iterate(&mut detector, IDLE_STATUS, 411);
+        run_detector_iteration(&mut detector, IDLE_STATUS, 411);
         assert!(detector.is_running());
-        let conditions = [5_400, 5_401].map(|millis| detector.condition(millis * MS));
-        assert_eq!(conditions, [NodeCondition::Recovering, NodeCondition::Ready]);
+        let conditions = [5_400, 5_401].map(|millis| detector.health(millis * MS));
+        assert_eq!(conditions, [NodeHealth::Recovering, NodeHealth::Ready]);
     }
 
     #[test]
@@ -279,14 +286,14 @@ mod tests {
             (5_300, TimeNotice::InTouch(300 * MS), 5_310),
             (9_000, TimeNotice::OutOfTouch(3_000 * MS), 8_010),
         ] {
-            let ((mut detector, _), mut notices) = (after_stall(5_000, 0), Vec::new());
+            let ((mut detector, _), mut notices) = (simulate_stall(5_000, 0), Vec::new());
             let found = (5_002..).find(|millis| {
                 let status = GossipStatus {
                     has_peers: false,
                     is_caught_up: *millis >= answered_at,
                     ..IDLE_STATUS
                 };
-                notices.extend(iterate(&mut detector, status, *millis).notice);
+                notices.extend(run_detector_iteration(&mut detector, status, *millis).notice);
                 detector.is_running()
             });
             assert_eq!((found, notices), (Some(runs_at), vec![expected]));
@@ -303,19 +310,19 @@ mod tests {
                     ..IDLE_STATUS
                 },
             );
-            iterate(&mut detector, status, 0);
+            run_detector_iteration(&mut detector, status, 0);
             let now = Now {
                 monotonic: MS,
                 wall: UnixMillis(3_000),
             };
-            let notice = detector.handle_iteration(status, || MS, now).notice;
+            let notice = detector.handle_gossip_iteration(status, || MS, now).notice;
             assert_eq!(notice, has_peers.then_some(TimeNotice::StoodStill(3_000 * MS)));
             assert_eq!(detector.is_running(), !has_peers);
         }
     }
 
     /// Returns when a node first lags. It runs for the first `quota` ms of each `period`, and gets a probe at each of `probes`.
-    fn lags_at((quota, period): (u32, u32), probes: impl Iterator<Item = u32>) -> Option<u32> {
+    fn first_lag_millis((quota, period): (u32, u32), probes: impl Iterator<Item = u32>) -> Option<u32> {
         let (mut detector, mut probes) = (StallDetector::default(), probes.peekable());
         (0..3_000)
             .filter(|millis| millis % period < quota)
@@ -326,25 +333,28 @@ mod tests {
                     detector.handle_probe(now);
                     is_due = true;
                 }
-                assert!(!(is_due && iterate(&mut detector, IDLE_STATUS, *millis).must_give_up_leases));
-                detector.condition(now) == NodeCondition::Lagging
+                assert!(
+                    !(is_due
+                        && run_detector_iteration(&mut detector, IDLE_STATUS, *millis).must_give_up_leases)
+                );
+                detector.health(now) == NodeHealth::Lagging
             })
     }
 
     #[test]
     fn a_throttled_node_is_lagging_even_if_it_empties_its_socket() {
         for quota in [1, 5, 20, 40] {
-            assert_eq!(lags_at((quota, 100), 0..), Some(400), "{quota} ms");
+            assert_eq!(first_lag_millis((quota, 100), 0..), Some(400), "{quota} ms");
         }
-        assert_eq!(lags_at((5, 100), [950].into_iter()), Some(1_400));
-        assert_eq!(lags_at((40, 200), 0..), Some(800));
+        assert_eq!(first_lag_millis((5, 100), [950].into_iter()), Some(1_400));
+        assert_eq!(first_lag_millis((40, 200), 0..), Some(800));
     }
 
     #[test]
     fn idle_time_and_short_pauses_do_not_make_a_node_lag() {
         for interval in [1, 7, 30, 65, 100, 1_000] {
             for quota in [65, 100] {
-                assert_eq!(lags_at((quota, 100), (0..).step_by(interval)), None);
+                assert_eq!(first_lag_millis((quota, 100), (0..).step_by(interval)), None);
             }
         }
     }
@@ -359,13 +369,13 @@ mod tests {
             },
         );
         for (millis, condition) in [
-            (0, NodeCondition::Ready),
-            (1, NodeCondition::Ready),
-            (150, NodeCondition::Ready),
-            (151, NodeCondition::Lagging),
+            (0, NodeHealth::Ready),
+            (1, NodeHealth::Ready),
+            (150, NodeHealth::Ready),
+            (151, NodeHealth::Lagging),
         ] {
-            assert!(!iterate(&mut detector, busy, millis).must_give_up_leases);
-            assert_eq!(detector.condition(millis * MS), condition);
+            assert!(!run_detector_iteration(&mut detector, busy, millis).must_give_up_leases);
+            assert_eq!(detector.health(millis * MS), condition);
         }
         assert!(detector.is_running() && detector.has_socket_backlog(151 * MS));
     }

@@ -6,18 +6,18 @@ use std::time::Duration;
 use weir_rules::{Now, RowKey, SyncMode, UnixMillis, Window};
 
 use super::PoolKey;
-use super::holder::{PoolHolding, ReviewTrigger};
-use super::ledger::{PoolCluster, PoolLedger};
+use super::holder::{PoolReportingState, PoolReviewTrigger};
+use super::ledger::{ArbiterClusterView, PoolLedger};
 use super::message::PoolReport;
 use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
-use crate::lease::bucket::balance::SAVED_REFILL_TIME_MIN;
+use crate::lease::bucket::balance::REPLICATED_REFILL_TIME_MIN;
 use crate::lease::bucket::shape::BucketShapes;
-use crate::lease::peers::Context;
+use crate::lease::peers::LeaseContext;
 use crate::lease::peers::arbiters::Arbiters;
-use crate::lease::peers::peer_set::{Peers, WRITE_OFF_AFTER};
+use crate::lease::peers::peer_set::{Peers, SILENT_NODE_SLOT_TIMEOUT};
 use crate::lease::slots::standby::StandbySlots;
 use crate::lease::timed_table::TimedTable;
 use crate::table::register::Registers;
@@ -25,7 +25,7 @@ use crate::table::register::Registers;
 /// Nodes use no implicit lease for this long after a change of membership, while arbiters recall those that do not fit.
 const IMPLICIT_LEASE_PAUSE: Duration = Duration::from_secs(1);
 /// All holders have reported to a new arbiter after this time: membership declares a crashed node dead in about 3 s.
-const TAKEOVER_PERIOD: Duration = Duration::from_secs(5);
+const ARBITER_TAKEOVER_PERIOD: Duration = Duration::from_secs(5);
 
 /// The placeholder window in the messages of pools, which have no windows. No node creates a row for it.
 const DUMMY_WINDOW: Window = Window {
@@ -36,46 +36,48 @@ const DUMMY_WINDOW: Window = Window {
 /// The leases of token buckets and concurrency limits of one node, as a holder and as an arbiter.
 #[derive(Default)]
 pub(crate) struct PoolLeases {
-    pub(crate) holdings: TimedTable<PoolKey, PoolHolding>,
+    pub(crate) holdings: TimedTable<PoolKey, PoolReportingState>,
     pub(crate) ledgers: TimedTable<PoolKey, PoolLedger>,
     /// The limits that the registers and the ledgers have been converted to.
-    pub(crate) shapes: BucketShapes,
+    pub(crate) bucket_shapes: BucketShapes,
     /// Ledgers that have changed since their last allocation.
     changed_ledgers: BTreeSet<PoolKey>,
     standby_slots: StandbySlots,
     /// The cluster size and the standbys as of the last review.
-    nodes: u64,
+    node_count: u64,
     standbys: Arbiters,
     pub(crate) implicit_leases_resume_at: Duration,
     /// The last time that this node may have taken over keys from another ledger.
     taken_over_at: Option<Duration>,
     /// Whether a level was saved that peers need before the next tick.
-    pub(crate) must_push_levels: bool,
+    pub(crate) must_push_bucket_levels: bool,
     /// Whether this node is shutting down, so that every level is saved.
     pub(crate) is_leaving: bool,
 }
 
 impl PoolLeases {
     /// Removes a departed `node` from all ledgers, so that its index can be reused.
-    pub(crate) fn forget(&mut self, node: OriginIndex) {
-        self.ledgers.values_mut().for_each(|ledger| ledger.forget(node));
-        self.standby_slots.forget(node);
+    pub(crate) fn remove_node(&mut self, node: OriginIndex) {
+        self.ledgers
+            .values_mut()
+            .for_each(|ledger| ledger.remove_node(node));
+        self.standby_slots.remove_node(node);
     }
 
     fn pause_implicit_leases(&mut self, counters: &Counters, now: Now) {
         self.implicit_leases_resume_at = now.monotonic + IMPLICIT_LEASE_PAUSE;
-        counters.pools().set_sharing(self.nodes, false);
+        counters.pools().set_sharing(self.node_count, false);
     }
 
-    fn take_over(&mut self, now: Now) {
+    fn take_over_ledgers(&mut self, now: Now) {
         self.taken_over_at = Some(now.monotonic);
-        self.ledgers.values_mut().for_each(PoolLedger::take_over);
+        self.ledgers.values_mut().for_each(PoolLedger::mark_reports_stale);
     }
 
     /// Reevaluates all pools after the members, their conditions or the arbiters may have changed.
-    pub(crate) fn review_all(&mut self, cx: &mut Context<'_>, arbiters_changed: bool) {
-        let (nodes, standbys) = (cx.peers.nodes(), cx.peers.standbys());
-        let nodes_changed = std::mem::replace(&mut self.nodes, nodes) != nodes;
+    pub(crate) fn review_all_pools(&mut self, cx: &mut LeaseContext<'_>, arbiters_changed: bool) {
+        let (nodes, standbys) = (cx.peers.node_count(), cx.peers.standbys());
+        let nodes_changed = std::mem::replace(&mut self.node_count, nodes) != nodes;
         let standbys_changed = self.standbys != *standbys;
         self.standbys.clone_from(standbys);
         let is_takeover = arbiters_changed || nodes_changed && nodes <= 2;
@@ -84,18 +86,18 @@ impl PoolLeases {
             for key in self.ledgers.keys().into_iter().filter(|key| !keeps(key)) {
                 if let Some(ledger) = self.ledgers.get_mut(&key) {
                     ledger.load(registers(cx.counters, key), cx.now.wall);
-                    ledger.save(registers(cx.counters, key), Duration::ZERO, cx.now.wall);
+                    ledger.save_bucket_level(registers(cx.counters, key), Duration::ZERO, cx.now.wall);
                 }
             }
             self.ledgers.retain(keeps);
-            self.take_over(cx.now);
+            self.take_over_ledgers(cx.now);
         }
         if nodes_changed {
             self.pause_implicit_leases(cx.counters, cx.now);
         }
         if is_takeover || standbys_changed {
             for key in self.holdings.keys() {
-                self.review(cx, key, ReviewTrigger::Change);
+                self.review(cx, key, PoolReviewTrigger::PoolChanged);
             }
         }
         self.changed_ledgers.extend(self.ledgers.expired(Duration::MAX));
@@ -104,15 +106,15 @@ impl PoolLeases {
     /// Drops all ledgers and unused leases after a stall.
     pub(crate) fn drop_leases(&mut self, counters: &Counters, now: Now) {
         self.ledgers.retain(|_| false);
-        self.take_over(now);
+        self.take_over_ledgers(now);
         self.pause_implicit_leases(counters, now);
-        counters.pools().reset_accounts();
+        counters.pools().reset_held_leases();
     }
 
-    pub(crate) fn apply_bucket_changes(&mut self, cx: &mut Context<'_>) {
-        if let Some(shapes) = self.shapes.refreshed(cx.counters, cx.now.wall) {
+    pub(crate) fn apply_bucket_changes(&mut self, cx: &mut LeaseContext<'_>) {
+        if let Some(shapes) = self.bucket_shapes.rebuild_if_stale(cx.counters, cx.now.wall) {
             let arbitrates = |key| cx.peers.arbiter(key) == LOCAL;
-            shapes.convert_levels(&self.shapes, cx.counters, arbitrates, cx.now.wall);
+            shapes.convert_reshaped_bucket_levels(&self.bucket_shapes, cx.counters, arbitrates, cx.now.wall);
             for key in self.ledgers.keys() {
                 if let Some((ledger, shape)) = self.ledgers.get_mut(&key).zip(shapes.get(key))
                     && ledger.shape != shape
@@ -121,55 +123,55 @@ impl PoolLeases {
                     self.changed_ledgers.insert(key);
                 }
             }
-            if shapes.has_new_ids(&self.shapes) {
+            if shapes.has_new_bucket_ids(&self.bucket_shapes) {
                 // The holders of the new bucket may have copied levels from another ID.
                 self.taken_over_at = Some(cx.now.monotonic);
             }
-            self.shapes = shapes;
+            self.bucket_shapes = shapes;
         }
     }
 
     /// Reports the costs of this node, and records its levels, before it leaves.
-    pub(crate) fn handle_leave(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn handle_shutdown(&mut self, cx: &mut LeaseContext<'_>) {
         self.is_leaving = true;
         self.changed_ledgers.extend(self.ledgers.keys());
-        self.handle_changes(cx);
+        self.send_urgent_reports(cx);
         self.handle_tick(cx);
     }
 
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn handle_timeout(&mut self, cx: &mut LeaseContext<'_>) {
         for key in self.holdings.expired(cx.now.monotonic) {
-            self.review(cx, key, ReviewTrigger::Timer);
+            self.review(cx, key, PoolReviewTrigger::Timer);
         }
         self.changed_ledgers
             .extend(self.ledgers.expired(cx.now.monotonic));
     }
 
     /// Reports the remaining pools, and drops idle ledgers.
-    pub(crate) fn handle_tick(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn handle_tick(&mut self, cx: &mut LeaseContext<'_>) {
         let now = cx.now.monotonic;
         cx.counters
             .pools()
-            .set_sharing(self.nodes, now >= self.implicit_leases_resume_at);
+            .set_sharing(self.node_count, now >= self.implicit_leases_resume_at);
         for key in cx.counters.pools().take_pools_to_report(true) {
-            self.review(cx, key, ReviewTrigger::Tick);
+            self.review(cx, key, PoolReviewTrigger::Tick);
         }
-        let cutoff = now.saturating_sub(SAVED_REFILL_TIME_MIN + cx.peers.timeout());
+        let cutoff = now.saturating_sub(REPLICATED_REFILL_TIME_MIN + cx.peers.reply_timeout());
         while self.ledgers.pop_idle(cutoff).is_some() {}
     }
 
     pub(crate) fn handle_report(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaseContext<'_>,
         from: OriginIndex,
         key: PoolKey,
         report: &PoolReport,
     ) {
-        if (report.term, report.round) == (0, 0) && !report.shape.is_bucket() {
+        if (report.term, report.recall_round) == (0, 0) && !report.shape.is_bucket() {
             let keys_max = cx.counters.pools().capacity();
             return self.standby_slots.handle_report(from, key, report, keys_max);
         }
-        if cx.peers.has_yielded_key(key.key) {
+        if cx.peers.has_ceded_arbitration(key.key) {
             return;
         }
         let ledgers = &self.ledgers;
@@ -180,12 +182,12 @@ impl PoolLeases {
             None if !has_room || report.term == 0 => return,
             _ => {}
         }
-        let local_shape = self.shapes.get(key).filter(|_| report.shape.is_bucket());
+        let local_shape = self.bucket_shapes.get(key).filter(|_| report.shape.is_bucket());
         // Every level that takes longer than this to refill is in the bucket's register.
         let period = if report.shape.is_bucket() {
-            SAVED_REFILL_TIME_MIN + cx.peers.timeout()
+            REPLICATED_REFILL_TIME_MIN + cx.peers.reply_timeout()
         } else {
-            TAKEOVER_PERIOD
+            ARBITER_TAKEOVER_PERIOD
         };
         // The holders of a bucket that this node lacks have just copied its level from another ID.
         let now = cx.now.monotonic;
@@ -194,7 +196,7 @@ impl PoolLeases {
             || report.shape.is_bucket() && local_shape.is_none();
         let (shape, registers) = (local_shape.unwrap_or(report.shape), registers(cx.counters, key));
         let create = || PoolLedger::new(shape, is_successor);
-        let ledger = self.ledgers.touch(key, now, create);
+        let ledger = self.ledgers.touch_or_insert(key, now, create);
         ledger.load(registers, cx.now.wall);
         ledger.resize(shape, registers, cx.now.wall);
         ledger.handle_report(from, report, cx.now);
@@ -202,35 +204,37 @@ impl PoolLeases {
     }
 
     /// Allocates the ledgers that have changed.
-    pub(crate) fn allocate_changed_ledgers(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn allocate_changed_ledgers(&mut self, cx: &mut LeaseContext<'_>) {
         if self.changed_ledgers.is_empty() {
             return;
         }
-        let suspects = cx.peers.suspects(WRITE_OFF_AFTER, cx.now.monotonic);
+        let suspects = cx
+            .peers
+            .recently_suspected_peers(SILENT_NODE_SLOT_TIMEOUT, cx.now.monotonic);
         while let Some(key) = self.changed_ledgers.pop_first() {
-            self.allocate(cx, key, &suspects);
+            self.allocate_ledger(cx, key, &suspects);
         }
     }
 
-    fn allocate(&mut self, cx: &mut Context<'_>, key: PoolKey, suspects: &[OriginIndex]) {
+    fn allocate_ledger(&mut self, cx: &mut LeaseContext<'_>, key: PoolKey, suspects: &[OriginIndex]) {
         let Some(ledger) = self.ledgers.get_mut(&key) else {
             return;
         };
-        let view = PoolCluster {
+        let view = ArbiterClusterView {
             cluster: cx.peers.cluster(),
             suspects,
             standby_slots: &|node| self.standby_slots.slots_of(node, key),
         };
         let (registers, mut messages) = (registers(cx.counters, key), Vec::new());
         ledger.load(registers, cx.now.wall);
-        let timer = ledger.allocate(view, cx.now, &mut messages);
-        let is_urgent = ledger.take_urgent_level(cx.peers.timeout(), cx.now.wall);
-        let horizon = SAVED_REFILL_TIME_MIN * u32::from(!is_urgent && !self.is_leaving);
-        ledger.save(registers, horizon, cx.now.wall);
-        self.must_push_levels |= is_urgent;
+        let timer = ledger.allocate_leases(view, cx.now, &mut messages);
+        let is_urgent = ledger.take_level_push_due(cx.peers.reply_timeout(), cx.now.wall);
+        let horizon = REPLICATED_REFILL_TIME_MIN * u32::from(!is_urgent && !self.is_leaving);
+        ledger.save_bucket_level(registers, horizon, cx.now.wall);
+        self.must_push_bucket_levels |= is_urgent;
         self.ledgers.set_timer(key, timer);
         for (node, message) in messages {
-            send(cx.peers, node, key, message);
+            send_lease_message(cx.peers, node, key, message);
         }
     }
 }
@@ -239,7 +243,7 @@ pub(crate) fn registers(counters: &Counters, key: PoolKey) -> Registers<'_> {
     Registers::for_pool(counters, key, SyncMode::Gossip)
 }
 
-pub(super) fn send(
+pub(super) fn send_lease_message(
     peers: &mut Peers,
     to: OriginIndex,
     PoolKey { rule, key }: PoolKey,

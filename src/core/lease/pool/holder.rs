@@ -1,62 +1,62 @@
 //! This node as a holder of token buckets and concurrency limits: decides when to report, and to which node.
 
 use super::PoolKey;
-use super::arbiter::{PoolLeases, registers, send};
+use super::arbiter::{PoolLeases, registers, send_lease_message};
 use super::message::{PoolGrant, PoolRecall, PoolReport};
-use super::state::{Pool, PoolSharing, REPLY_TTL};
+use super::state::{ARBITER_REPLY_TTL, Pool, PoolSharing};
 use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
 use crate::lease::bucket::balance::PoolShape;
-use crate::lease::peers::Context;
+use crate::lease::peers::LeaseContext;
 use crate::lease::peers::link::backoff;
 use crate::lease::peers::peer_set::Peers;
 
 /// The reporting state of a pool for which this node has an explicit lease (an account).
-pub(crate) struct PoolHolding {
+pub(crate) struct PoolReportingState {
     arbiter: OriginIndex,
     /// The number of reports sent since the last grant.
-    unanswered_reports: u32,
+    unanswered_report_count: u32,
     /// The standby that this node's slots were last reported to, and the number of those slots.
-    standby: Option<(OriginIndex, u64)>,
+    slots_reported_to_standby: Option<(OriginIndex, u64)>,
 }
 
 /// The event that causes a pool to be reviewed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ReviewTrigger {
-    Change,
+pub(crate) enum PoolReviewTrigger {
+    PoolChanged,
     Tick,
     Timer,
 }
 
 impl PoolLeases {
     /// Sends reports for the pools that requests are waiting for.
-    pub(crate) fn handle_changes(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn send_urgent_reports(&mut self, cx: &mut LeaseContext<'_>) {
         for key in cx.counters.pools().take_pools_to_report(false) {
-            self.review(cx, key, ReviewTrigger::Change);
+            self.review(cx, key, PoolReviewTrigger::PoolChanged);
         }
     }
 
     /// Sends the pending reports of one pool, and sets the timer for the next.
-    pub(crate) fn review(&mut self, cx: &mut Context<'_>, key: PoolKey, trigger: ReviewTrigger) {
+    pub(crate) fn review(&mut self, cx: &mut LeaseContext<'_>, key: PoolKey, trigger: PoolReviewTrigger) {
         let has_account = cx.counters.pools().with_pool(key, None, |pool, sharing| {
             if sharing.is_shared() {
                 pool.load(registers(cx.counters, key), sharing, cx.now.wall);
             }
             // No request updates an idle pool when the client's limit ends, and the arbiter closes no account with a larger burst.
-            if trigger == ReviewTrigger::Timer
+            if trigger == PoolReviewTrigger::Timer
                 && !pool.awaits_reply()
-                && let Some(shape) = self.shapes.get(key)
+                && let Some(shape) = self.bucket_shapes.get(key)
             {
-                pool.update(shape, cx.now.wall);
+                pool.advance_to(shape, cx.now.wall);
             }
-            if pool.has_account() {
-                self.review_account(cx, (key, pool, sharing), trigger);
+            if pool.has_held_lease() {
+                self.review_held_lease(cx, (key, pool, sharing), trigger);
             }
             let slots = pool.slots_over_implicit_lease(sharing);
-            self.update_standby(cx.peers, cx.counters, (key, pool.shape()), slots);
-            pool.has_account()
+            self.report_slots_to_standby(cx.peers, cx.counters, (key, pool.shape()), slots);
+            pool.has_held_lease()
         });
         if has_account != Some(true) {
             self.holdings.remove(&key);
@@ -64,7 +64,7 @@ impl PoolLeases {
     }
 
     /// Reports the `slots` that this node holds as an arbiter to its standby, and withdraws them from the previous standby.
-    fn update_standby(
+    fn report_slots_to_standby(
         &mut self,
         peers: &mut Peers,
         counters: &Counters,
@@ -77,78 +77,79 @@ impl PoolLeases {
         let next = slots
             .filter(|_| holding.arbiter == LOCAL)
             .and_then(|slots| Some((peers.standby(key.key)?, slots)));
-        let last = std::mem::replace(&mut holding.standby, next);
+        let last = std::mem::replace(&mut holding.slots_reported_to_standby, next);
         let withdrawn = last.filter(|(node, _)| next.is_none_or(|next| next.0 != *node));
         let withdrawal = withdrawn.map(|(node, _)| (node, 0));
         for (node, slots) in withdrawal.into_iter().chain(next.filter(|_| next != last)) {
             let report = PoolReport {
                 shape: PoolShape::slots(shape.capacity),
                 serial: counters.pools().next_serial(),
-                used: slots.min(shape.capacity).cast_signed(),
+                used_capacity: slots.min(shape.capacity).cast_signed(),
                 ..PoolReport::default()
             };
-            send(peers, node, key, LeaseMessage::PoolReport(report));
+            send_lease_message(peers, node, key, LeaseMessage::PoolReport(report));
         }
     }
 
-    fn review_account(
+    fn review_held_lease(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaseContext<'_>,
         (key, pool, sharing): (PoolKey, &mut Pool, PoolSharing),
-        trigger: ReviewTrigger,
+        trigger: PoolReviewTrigger,
     ) {
         let arbiter = cx.peers.arbiter(key.key);
-        let holding = self.holdings.get_or_insert(key, || PoolHolding {
+        let holding = self.holdings.get_or_insert(key, || PoolReportingState {
             arbiter,
-            unanswered_reports: 0,
-            standby: None,
+            unanswered_report_count: 0,
+            slots_reported_to_standby: None,
         });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
-            holding.unanswered_reports = 0;
-            pool.reset_account();
+            holding.unanswered_report_count = 0;
+            pool.reset_held_lease();
         }
         let must_report =
-            trigger == ReviewTrigger::Timer || pool.needs_report(trigger == ReviewTrigger::Tick);
-        holding.unanswered_reports += u32::from(trigger == ReviewTrigger::Timer && pool.awaits_reply());
-        let may_close = trigger != ReviewTrigger::Change;
+            trigger == PoolReviewTrigger::Timer || pool.needs_report(trigger == PoolReviewTrigger::Tick);
+        holding.unanswered_report_count +=
+            u32::from(trigger == PoolReviewTrigger::Timer && pool.awaits_reply());
+        let may_close = trigger != PoolReviewTrigger::PoolChanged;
         let report = must_report
-            .then(|| pool.report(cx.counters.pools().next_serial(), may_close, sharing, cx.now.wall));
-        let retry = backoff(cx.peers.retry_interval(arbiter), holding.unanswered_reports);
+            .then(|| pool.next_report(cx.counters.pools().next_serial(), may_close, sharing, cx.now.wall));
+        let retry = backoff(cx.peers.retry_interval(arbiter), holding.unanswered_report_count);
         let timer = match () {
-            () if !pool.awaits_reply() => pool.account_close_delay(),
-            () if pool.can_delay_reports() => Some(retry.max(REPLY_TTL)),
+            () if !pool.awaits_reply() => pool.lease_close_delay(),
+            () if pool.can_delay_reports() => Some(retry.max(ARBITER_REPLY_TTL)),
             () => Some(retry),
         };
         self.holdings
             .set_timer(key, timer.map(|after| cx.now.monotonic.saturating_add(after)));
         if let Some(report) = report {
-            send(cx.peers, arbiter, key, LeaseMessage::PoolReport(report));
+            send_lease_message(cx.peers, arbiter, key, LeaseMessage::PoolReport(report));
         }
     }
 
-    pub(crate) fn handle_grant(&mut self, cx: &mut Context<'_>, key: PoolKey, grant: &PoolGrant) {
+    pub(crate) fn handle_grant(&mut self, cx: &mut LeaseContext<'_>, key: PoolKey, grant: &PoolGrant) {
         let apply = |pool: &mut Pool, sharing| {
             pool.merge_level(registers(cx.counters, key), cx.now.wall);
             pool.handle_grant(grant, sharing, cx.now.wall)
         };
         if cx.counters.pools().with_pool(key, None, apply) == Some(true) {
             if let Some(holding) = self.holdings.get_mut(&key) {
-                holding.unanswered_reports = 0;
+                holding.unanswered_report_count = 0;
             }
-            self.review(cx, key, ReviewTrigger::Change);
+            self.review(cx, key, PoolReviewTrigger::PoolChanged);
         }
     }
 
     pub(crate) fn handle_recall(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaseContext<'_>,
         from: OriginIndex,
         key: PoolKey,
         recall: PoolRecall,
     ) {
         let (pools, is_arbiter) = (cx.counters.pools(), from == cx.peers.arbiter(key.key));
         // A change of arbiters opens a new account, which must come first.
-        self.review(cx, key, ReviewTrigger::Change);
+        self.review(cx, key, PoolReviewTrigger::PoolChanged);
         let answer = pools.with_pool(key, Some((recall.shape, cx.now.wall)), |pool, sharing| {
             if sharing.is_shared() {
                 pool.handle_recall(is_arbiter.then_some(recall.round), sharing);
@@ -160,12 +161,12 @@ impl PoolLeases {
         let empty = || PoolReport {
             shape: recall.shape,
             serial: pools.next_serial(),
-            round: recall.round,
+            recall_round: recall.round,
             ..PoolReport::default()
         };
         if let Some(report) = answer.unwrap_or_else(|| Some(empty())) {
-            send(cx.peers, from, key, LeaseMessage::PoolReport(report));
+            send_lease_message(cx.peers, from, key, LeaseMessage::PoolReport(report));
         }
-        self.review(cx, key, ReviewTrigger::Change);
+        self.review(cx, key, PoolReviewTrigger::PoolChanged);
     }
 }

@@ -10,7 +10,7 @@ use bincode::{Decode, Encode};
 use crate::lease::bucket::balance::PoolShape;
 
 /// The largest [`PoolReport::idle_millis`].
-pub(crate) const IDLE_MILLIS_MAX: u64 = 1_000;
+pub(crate) const REPORTED_IDLE_MILLIS_MAX: u64 = 1_000;
 
 /// The state of a pool on one node. The newest report replaces all earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
@@ -22,36 +22,37 @@ pub(crate) struct PoolReport {
     /// without a `round`, an arbiter's own slots for its standby.
     pub(crate) term: u64,
     /// The ID of the last recall round that the node received.
-    pub(crate) round: u64,
+    pub(crate) recall_round: u64,
     /// Slots in use, or tokens that have been spent or are held.
-    pub(crate) used: i64,
-    /// The last [`PoolGrant::charged`] that the node has received.
-    pub(crate) charged: i64,
+    pub(crate) used_capacity: i64,
+    /// The last [`PoolGrant::charged_tokens`] that the node has received.
+    pub(crate) charged_tokens: i64,
     /// Slots or tokens that the node may use without asking.
-    pub(crate) unused: u64,
-    /// The highest [`PoolGrant::granted`] that the node has received in this term.
-    pub(crate) granted: u64,
+    pub(crate) unused_lease: u64,
+    /// The highest [`PoolGrant::granted_total`] that the node has received in this term.
+    pub(crate) granted_total: u64,
     /// The total cost of the waiting requests, and the cost of the next: the first in the rule's queue, or else the cheapest.
     pub(crate) demand: u64,
-    pub(crate) next_cost: u64,
+    pub(crate) next_waiter_cost: u64,
     /// The nanoseconds until the bucket is full by the node's estimate, including its own final costs.
     pub(crate) nanos_to_full: u64,
     /// The milliseconds since the node last spent a token.
     pub(crate) idle_millis: u64,
     pub(crate) has_mixed_costs: bool,
     /// Whether any waiting request is in the rule's queue.
-    pub(crate) has_queued: bool,
+    pub(crate) has_queued_requests: bool,
     /// Whether any waiting request is outside the rule's queue, and needs a decision now.
     pub(crate) needs_decision: bool,
     /// Whether the node wants to return to its implicit lease.
-    pub(crate) is_closing: bool,
-    pub(crate) refunds: Refunds,
+    pub(crate) is_closing_lease: bool,
+    pub(crate) token_holds: TokenHolds,
 }
 
 impl PoolReport {
     /// Returns the final costs of the node.
     pub(crate) fn spent(&self) -> i64 {
-        self.used.wrapping_sub(self.refunds.pending.cast_signed())
+        self.used_capacity
+            .wrapping_sub(self.token_holds.pending.cast_signed())
     }
 }
 
@@ -59,49 +60,49 @@ impl PoolReport {
 ///
 /// They add no bytes to a report. A frame carries them in its padding, which version 0.3.0 ignores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Refunds {
-    /// The part of [`PoolReport::used`] that is held.
+pub(crate) struct TokenHolds {
+    /// The part of [`PoolReport::used_capacity`] that is held.
     pub(crate) pending: u64,
     /// The total tokens that were refunded from holds.
     pub(crate) refunded: u64,
 }
 
-impl Encode for Refunds {
+impl Encode for TokenHolds {
     fn encode<E: Encoder>(&self, _: &mut E) -> Result<(), EncodeError> {
         Ok(())
     }
 }
 
-impl<Context> Decode<Context> for Refunds {
+impl<Context> Decode<Context> for TokenHolds {
     fn decode<D: Decoder<Context = Context>>(_: &mut D) -> Result<Self, DecodeError> {
         Ok(Self::default())
     }
 }
 
-bincode::impl_borrow_decode!(Refunds);
+bincode::impl_borrow_decode!(TokenHolds);
 
 /// An arbiter's reply to a [`PoolReport`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct PoolGrant {
     /// The serial number of the newest report that the arbiter has received.
-    pub(crate) serial: u64,
+    pub(crate) acknowledged_serial: u64,
     pub(crate) term: u64,
     /// All slots or tokens granted in this term.
-    pub(crate) granted: u64,
+    pub(crate) granted_total: u64,
     /// The final costs of this node that the level includes.
-    pub(crate) charged: i64,
+    pub(crate) charged_tokens: i64,
     /// The level: the time until the bucket is full, without its holds.
     pub(crate) nanos_to_full: u64,
     /// The slots in use on other nodes. For a bucket, the nanoseconds of refill that go to holds, and to the queues of other
     /// nodes until the recipient's queue is empty.
     pub(crate) used_by_others: u64,
     /// Requests older than this serial number are denied if they cost more than `available`.
-    pub(crate) denied_before: u64,
-    pub(crate) available: u64,
+    pub(crate) deny_before_serial: u64,
+    pub(crate) available_capacity: u64,
     /// Whether the node may keep unused slots and tokens. Otherwise it returns them at once.
-    pub(crate) may_keep: bool,
+    pub(crate) may_keep_unused: bool,
     /// Whether the node has returned to exactly an implicit lease.
-    pub(crate) is_closed: bool,
+    pub(crate) is_lease_closed: bool,
 }
 
 /// An arbiter's request to return all unused slots or tokens, and to report.

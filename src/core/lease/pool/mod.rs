@@ -35,15 +35,15 @@ use crate::table::register::Registers;
 use state::ReportUrgency;
 
 pub(crate) use self::key::PoolKey;
-pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
+pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, TokenHolds};
 pub use self::permit::Permit;
 pub(crate) use self::permit::{PoolRef, PoolRequest, PoolStatus, WaitPolicy};
 pub(crate) use self::state::{Pool, PoolSharing, QueueLimit, RequestState};
-pub(crate) use super::bucket::balance::{PoolShape, SAVED_REFILL_TIME_MIN};
+pub(crate) use super::bucket::balance::{PoolShape, REPLICATED_REFILL_TIME_MIN};
 
-const SHARDS: usize = 64;
+const SHARD_COUNT: usize = 64;
 /// A pool takes about four times the memory of a counter row.
-const ROWS_PER_POOL: u32 = 4;
+const POOL_SIZE_IN_ROWS: u32 = 4;
 /// The minimum capacity of a shard, so that a small `limits.max_keys` does not limit the number of keys with requests in
 /// flight.
 const POOLS_PER_SHARD_MIN: usize = 1 << 10;
@@ -66,12 +66,12 @@ pub(crate) struct Pools {
     shard_capacity: usize,
     /// The source of tickets and of the serial numbers of reports.
     serial_counter: AtomicU64,
-    nodes: AtomicU64,
+    node_count: AtomicU64,
     has_implicit_leases: AtomicBool,
-    urgent_reports: SegQueue<PoolKey>,
-    tick_reports: SegQueue<PoolKey>,
-    levels_dropped: AtomicU64,
-    buckets: ArcSwap<Buckets>,
+    urgent_report_queue: SegQueue<PoolKey>,
+    next_tick_report_queue: SegQueue<PoolKey>,
+    dropped_level_count: AtomicU64,
+    configured_buckets: ArcSwap<Buckets>,
     /// The IDs that buckets had before a change of their period. Only the operator adds to them.
     former_bucket_ids: Mutex<BTreeSet<RuleId>>,
 }
@@ -90,38 +90,38 @@ struct ShardEntry {
     /// The number of requests that refer to the pool.
     ref_count: u32,
     /// The most urgent report queue that the pool is in.
-    queued_urgency: ReportUrgency,
+    queued_report_urgency: ReportUrgency,
 }
 
 impl Pools {
     /// Creates a table sized for a counter table of `rows` rows.
     pub(crate) fn new(rows: u32) -> Self {
         Self {
-            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
-            shard_capacity: ((rows / ROWS_PER_POOL) as usize / SHARDS).max(POOLS_PER_SHARD_MIN),
+            shards: (0..SHARD_COUNT).map(|_| Mutex::default()).collect(),
+            shard_capacity: ((rows / POOL_SIZE_IN_ROWS) as usize / SHARD_COUNT).max(POOLS_PER_SHARD_MIN),
             serial_counter: AtomicU64::new(1),
-            nodes: AtomicU64::new(0),
+            node_count: AtomicU64::new(0),
             has_implicit_leases: AtomicBool::new(false),
-            urgent_reports: SegQueue::new(),
-            tick_reports: SegQueue::new(),
-            levels_dropped: AtomicU64::new(0),
-            buckets: ArcSwap::default(),
+            urgent_report_queue: SegQueue::new(),
+            next_tick_report_queue: SegQueue::new(),
+            dropped_level_count: AtomicU64::new(0),
+            configured_buckets: ArcSwap::default(),
             former_bucket_ids: Mutex::default(),
         }
     }
 
     /// Returns the maximum number of pools.
     pub(crate) fn capacity(&self) -> usize {
-        self.shard_capacity * SHARDS
+        self.shard_capacity * SHARD_COUNT
     }
 
     /// Returns how many levels of partly empty buckets were lost because neither this table nor a register had space.
-    pub(crate) fn levels_dropped(&self) -> u64 {
-        self.levels_dropped.load(Relaxed)
+    pub(crate) fn dropped_level_count(&self) -> u64 {
+        self.dropped_level_count.load(Relaxed)
     }
 
     pub(crate) fn record_dropped_level(&self) {
-        self.levels_dropped.fetch_add(1, Relaxed);
+        self.dropped_level_count.fetch_add(1, Relaxed);
     }
 
     /// Returns the next serial number. Call it under the lock of a pool, so that its requests and reports are in order.
@@ -132,10 +132,10 @@ impl Pools {
     /// Sets the number of nodes that share pools, and whether implicit leases apply.
     pub(crate) fn set_sharing(&self, nodes: u64, has_implicit: bool) {
         self.has_implicit_leases.store(has_implicit, Relaxed);
-        if self.nodes.swap(nodes, Relaxed) == nodes {
+        if self.node_count.swap(nodes, Relaxed) == nodes {
             return;
         }
-        self.update_all(|_, entry| entry.pool.handle_membership(self.sharing(entry.is_gossip)));
+        self.update_all(|_, entry| entry.pool.handle_sharing_change(self.sharing(entry.is_gossip)));
     }
 
     fn update_all(&self, mut update: impl FnMut(PoolKey, &mut ShardEntry)) {
@@ -156,7 +156,7 @@ impl Pools {
     ) {
         self.update_all(|key, entry| {
             let Some(limit) = limit_of(key.rule) else {
-                return entry.pool.admit_all(now);
+                return entry.pool.admit_all_waiters(now);
             };
             let shape = client_shape(limit.shape, limit.family_id, counters, key.key, now);
             let is_gossip = limit.mode == SyncMode::Gossip;
@@ -164,7 +164,7 @@ impl Pools {
                 entry.is_gossip = is_gossip;
                 entry.pool.refill_until(now);
                 entry.pool.resize(shape);
-                entry.pool.handle_membership(self.sharing(is_gossip));
+                entry.pool.handle_sharing_change(self.sharing(is_gossip));
             }
             // The register has been converted to the rule's shape. A per-client limit is applied only in the next gossip
             // iteration.
@@ -176,44 +176,44 @@ impl Pools {
     }
 
     /// Publishes the buckets of the current rules to the gossip thread.
-    pub(crate) fn set_buckets(&self, buckets: impl Iterator<Item = Bucket>) {
+    pub(crate) fn set_configured_buckets(&self, buckets: impl Iterator<Item = Bucket>) {
         let buckets: Buckets = buckets.map(|bucket| (bucket.id, bucket)).collect();
-        if buckets != **self.buckets.load() {
-            self.buckets.store(Arc::new(buckets));
+        if buckets != **self.configured_buckets.load() {
+            self.configured_buckets.store(Arc::new(buckets));
         }
     }
 
     /// Returns the buckets of the current rules, or `None` if they are still the `known` ones.
     pub(crate) fn buckets_if_changed(&self, known: &Arc<Buckets>) -> Option<Arc<Buckets>> {
-        let buckets = self.buckets.load();
+        let buckets = self.configured_buckets.load();
         (!Arc::ptr_eq(&buckets, known)).then(|| Arc::clone(&buckets))
     }
 
     /// Records that a bucket moves from one ID to another. Returns whether the new ID was used before.
-    pub(crate) fn replace_id(&self, from: RuleId, to: RuleId) -> bool {
+    pub(crate) fn record_bucket_id_change(&self, from: RuleId, to: RuleId) -> bool {
         let mut former_ids = lock(&self.former_bucket_ids);
         former_ids.insert(from);
         former_ids.remove(&to)
     }
 
     /// Records all levels of `bucket` in its registers, however soon they refill.
-    pub(crate) fn save_levels(&self, bucket: Bucket, counters: &Counters, now: UnixMillis) {
+    pub(crate) fn save_bucket_levels(&self, bucket: Bucket, counters: &Counters, now: UnixMillis) {
         self.update_all(|key, entry| {
             if key.rule == bucket.id {
                 entry.pool.resize(bucket.shape_of(counters, key.key, now));
                 let registers = Registers::for_pool(counters, key, bucket.mode);
-                entry.pool.export_level(registers, now);
+                entry.pool.save_level_before_move(registers, now);
             }
         });
     }
 
     /// Gives up the unused slots and tokens of all accounts, and the grants in transit.
-    pub(crate) fn reset_accounts(&self) {
-        self.update_all(|_, entry| entry.pool.reset_account());
+    pub(crate) fn reset_held_leases(&self) {
+        self.update_all(|_, entry| entry.pool.reset_held_lease());
     }
 
     pub(crate) fn has_urgent_reports(&self) -> bool {
-        !self.urgent_reports.is_empty()
+        !self.urgent_report_queue.is_empty()
     }
 
     /// Returns the pools to report to their arbiters, sorted by key: the nonurgent ones if `is_tick`, else the urgent ones.
@@ -232,14 +232,14 @@ impl Pools {
         new: Option<(PoolShape, UnixMillis)>,
         work: impl FnOnce(&mut Pool, PoolSharing) -> T,
     ) -> Option<T> {
-        let mut shard = self.shard(key);
+        let mut shard = self.lock_shard(key);
         let entry = match new {
-            Some((shape, now)) => self.entry(&mut shard, key, shape, now)?,
+            Some((shape, now)) => self.get_or_insert_entry(&mut shard, key, shape, now)?,
             None => shard.pools.get_mut(&key)?,
         };
         let result = work(&mut entry.pool, self.sharing(entry.is_gossip));
-        if entry.pool.report_urgency() < entry.queued_urgency {
-            entry.queued_urgency = ReportUrgency::Never;
+        if entry.pool.report_urgency() < entry.queued_report_urgency {
+            entry.queued_report_urgency = ReportUrgency::Never;
         }
         self.queue_report(key, entry);
         Some(result)
@@ -260,7 +260,11 @@ impl Pools {
 
     fn sharing(&self, is_gossip: bool) -> PoolSharing {
         PoolSharing {
-            nodes: if is_gossip { self.nodes.load(Relaxed) } else { 0 },
+            node_count: if is_gossip {
+                self.node_count.load(Relaxed)
+            } else {
+                0
+            },
             has_implicit_leases: self.has_implicit_leases.load(Relaxed),
             ..PoolSharing::default()
         }
@@ -270,8 +274,8 @@ impl Pools {
     fn queue_report(&self, key: PoolKey, entry: &mut ShardEntry) -> bool {
         let urgency = entry.pool.report_urgency();
         let is_urgent = urgency == ReportUrgency::Now;
-        if urgency > entry.queued_urgency {
-            entry.queued_urgency = urgency;
+        if urgency > entry.queued_report_urgency {
+            entry.queued_report_urgency = urgency;
             self.report_queue(is_urgent).push(key);
         }
         // A dropped request may have queued the pool without waking the gossip thread.
@@ -279,7 +283,7 @@ impl Pools {
     }
 
     /// Returns the entry of `key`, creating it if the shard has room.
-    fn entry<'s>(
+    fn get_or_insert_entry<'s>(
         &self,
         shard: &'s mut Shard,
         key: PoolKey,
@@ -288,14 +292,14 @@ impl Pools {
     ) -> Option<&'s mut ShardEntry> {
         if !shard.pools.contains_key(&key) {
             for _ in 0..POOLS_SWEPT_PER_INSERT {
-                shard.sweep(|pool| pool.is_idle(now));
+                shard.evict_next_if(|pool| pool.is_idle(now));
             }
             for _ in 0..POOLS_SWEPT_WHEN_FULL {
                 if shard.pools.len() < self.shard_capacity {
                     break;
                 }
                 // The arbiter polls the holders of slots, and the level of a bucket is in its register unless it is nearly full.
-                if let Some(dropped) = shard.sweep(|_| true)
+                if let Some(dropped) = shard.evict_next_if(|_| true)
                     && dropped.has_unsaved_level(now)
                     && !self.sharing(dropped.is_gossip).is_shared()
                 {
@@ -312,21 +316,21 @@ impl Pools {
                 pool: Pool::new(shape),
                 is_gossip: true,
                 ref_count: 0,
-                queued_urgency: ReportUrgency::Never,
+                queued_report_urgency: ReportUrgency::Never,
             })
         });
         Some(entry)
     }
 
-    fn shard(&self, key: PoolKey) -> MutexGuard<'_, Shard> {
-        lock(&self.shards[key.key.0 as usize % SHARDS])
+    fn lock_shard(&self, key: PoolKey) -> MutexGuard<'_, Shard> {
+        lock(&self.shards[key.key.0 as usize % SHARD_COUNT])
     }
 
     fn report_queue(&self, is_urgent: bool) -> &SegQueue<PoolKey> {
         if is_urgent {
-            &self.urgent_reports
+            &self.urgent_report_queue
         } else {
-            &self.tick_reports
+            &self.next_tick_report_queue
         }
     }
 }
@@ -334,13 +338,13 @@ impl Pools {
 impl ShardEntry {
     fn has_unsaved_level(&self, now: UnixMillis) -> bool {
         let full_at = self.pool.full_at();
-        now < full_at && full_at <= now.plus(SAVED_REFILL_TIME_MIN)
+        now < full_at && full_at <= now.plus(REPLICATED_REFILL_TIME_MIN)
     }
 }
 
 impl Shard {
     /// Removes and returns the next pool in order if no request refers to it and it `is_evictable`.
-    fn sweep(&mut self, is_evictable: impl Fn(&Pool) -> bool) -> Option<Box<ShardEntry>> {
+    fn evict_next_if(&mut self, is_evictable: impl Fn(&Pool) -> bool) -> Option<Box<ShardEntry>> {
         let key = self.sweep_order.pop_front()?;
         let entry = self.pools.get(&key);
         if entry.is_none_or(|entry| entry.ref_count == 0 && is_evictable(&entry.pool)) {

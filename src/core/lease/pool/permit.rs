@@ -19,14 +19,14 @@ pub(crate) struct PoolRef {
     pub(crate) key: PoolKey,
     pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
-    /// Whether the tokens of an admitted request stay held until [`PoolRef::settle`].
+    /// Whether the tokens of an admitted request stay held until [`PoolRef::settle_hold`].
     pub(crate) has_holds: bool,
 }
 
 /// The state of a pool as far as this node knows it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PoolStatus {
-    pub(crate) available: u64,
+    pub(crate) available_capacity: u64,
     /// The times at which a bucket is full, and at which it has tokens for the requested cost.
     pub(crate) full_at: UnixMillis,
     pub(crate) cost_fits_at: UnixMillis,
@@ -49,7 +49,7 @@ impl PoolRef {
     pub(crate) fn status(self, counters: &Counters, cost: u64, now: UnixMillis) -> PoolStatus {
         let pools = counters.pools();
         let sharing = pools.sharing(self.mode == SyncMode::Gossip);
-        let mut shard = pools.shard(self.key);
+        let mut shard = pools.lock_shard(self.key);
         let mut copy;
         let (pool, shape) = match shard.pools.get_mut(&self.key) {
             Some(entry) if entry.pool.shape() == self.shape || entry.ref_count > 0 => {
@@ -62,7 +62,7 @@ impl PoolRef {
                 (&mut copy, self.shape)
             }
         };
-        pool.update(shape, now);
+        pool.advance_to(shape, now);
         pool.load(self.registers(counters), sharing, now);
         pool_status(pool, cost, sharing, now)
     }
@@ -73,7 +73,7 @@ impl PoolRef {
             let is_taken = entry.pool.try_take(cost, sharing, now);
             is_taken.then(|| {
                 if !self.has_holds {
-                    entry.pool.settle(cost, cost, sharing);
+                    entry.pool.settle_hold(cost, cost, sharing);
                 }
                 pool_status(&entry.pool, cost, sharing, now)
             })
@@ -82,7 +82,7 @@ impl PoolRef {
     }
 
     /// Returns all final costs to a bucket, so that its owner begins an epoch.
-    pub(crate) fn reset(self, counters: &Counters, now: UnixMillis) {
+    pub(crate) fn reset_bucket(self, counters: &Counters, now: UnixMillis) {
         // More than any debt, and far from wrapping around.
         self.update(counters, now, |entry, sharing| {
             entry.pool.charge(-(1 << 56), sharing);
@@ -91,19 +91,19 @@ impl PoolRef {
 
     /// Replaces the `held` tokens of an admitted request by its `cost`. The bucket keeps its shape, and is refilled at least
     /// until `now`. Returns whether replication must be woken.
-    pub(crate) fn settle(self, counters: &Counters, held: u64, cost: u64, now: UnixMillis) -> bool {
+    pub(crate) fn settle_hold(self, counters: &Counters, held: u64, cost: u64, now: UnixMillis) -> bool {
         if cost == held && !self.has_holds {
             return false;
         }
         let pools = counters.pools();
-        let mut shard = pools.shard(self.key);
-        let Some(entry) = pools.entry(&mut shard, self.key, self.shape, now) else {
+        let mut shard = pools.lock_shard(self.key);
+        let Some(entry) = pools.get_or_insert_entry(&mut shard, self.key, self.shape, now) else {
             return false;
         };
         entry.pool.refill_until(now);
         entry.pool.record_spend_time(now);
         let ((), wakes) = self.apply(counters, entry, now, |entry, sharing| match self.has_holds {
-            true => entry.pool.settle(held, cost, sharing),
+            true => entry.pool.settle_hold(held, cost, sharing),
             false => entry
                 .pool
                 .charge(cost.cast_signed() - held.cast_signed(), sharing),
@@ -119,14 +119,14 @@ impl PoolRef {
         work: impl FnOnce(&mut ShardEntry, PoolSharing) -> T,
     ) -> Option<(T, bool)> {
         let pools = counters.pools();
-        let mut shard = pools.shard(self.key);
-        let entry = pools.entry(&mut shard, self.key, self.shape, now)?;
+        let mut shard = pools.lock_shard(self.key);
+        let entry = pools.get_or_insert_entry(&mut shard, self.key, self.shape, now)?;
         let is_gossip = self.mode == SyncMode::Gossip;
         if std::mem::replace(&mut entry.is_gossip, is_gossip) != is_gossip {
-            entry.pool.handle_membership(pools.sharing(is_gossip));
+            entry.pool.handle_sharing_change(pools.sharing(is_gossip));
         }
         entry.pool.has_holds = self.has_holds;
-        entry.pool.update(self.shape, now);
+        entry.pool.advance_to(self.shape, now);
         Some(self.apply(counters, entry, now, work))
     }
 
@@ -153,7 +153,7 @@ impl PoolRef {
 
 fn pool_status(pool: &Pool, cost: u64, sharing: PoolSharing, now: UnixMillis) -> PoolStatus {
     PoolStatus {
-        available: pool.available(sharing).min(pool.shape().capacity),
+        available_capacity: pool.available_capacity(sharing).min(pool.shape().capacity),
         full_at: pool.full_at(),
         cost_fits_at: now.plus(pool.retry_after(cost)),
         slots_used: pool.slots_used(),
@@ -172,7 +172,7 @@ pub(crate) struct PoolRequest {
     status: PoolStatus,
     /// The time of the last update.
     updated_at: UnixMillis,
-    wakes_replication: bool,
+    must_wake_replication: bool,
 }
 
 impl PoolRequest {
@@ -208,19 +208,19 @@ impl PoolRequest {
             state,
             status,
             updated_at: now,
-            wakes_replication,
+            must_wake_replication: wakes_replication,
         })
     }
 
     pub(crate) fn poll(&mut self, waker: &Waker, now: UnixMillis) -> RequestState {
         let ticket = self.ticket;
-        self.advance(now, |pool, sharing| pool.poll(ticket, waker, sharing, now))
+        self.update_state(now, |pool, sharing| pool.poll(ticket, waker, sharing, now))
     }
 
     /// Removes the request from the rule's queue. The arbiter's next reply decides it.
     pub(crate) fn leave_queue(&mut self, now: UnixMillis) {
         let ticket = self.ticket;
-        self.advance(now, |pool, sharing| {
+        self.update_state(now, |pool, sharing| {
             pool.leave_queue(ticket, sharing);
             RequestState::Waiting(None)
         });
@@ -230,9 +230,10 @@ impl PoolRequest {
     /// only one request until it arrives.
     pub(crate) fn decide_without_lease(&mut self, is_overdue: bool, now: UnixMillis) {
         let (ticket, cost) = (self.ticket, self.cost);
-        self.advance(now, |pool, sharing| {
+        self.update_state(now, |pool, sharing| {
             let may_take = !is_overdue || pool.uncharged_usage() == 0;
-            if pool.cancel(ticket, sharing) || may_take && pool.take_without_lease(cost, sharing, now) {
+            if pool.cancel_waiter(ticket, sharing) || may_take && pool.take_without_lease(cost, sharing, now)
+            {
                 RequestState::Granted
             } else {
                 RequestState::Denied
@@ -240,7 +241,7 @@ impl PoolRequest {
         });
     }
 
-    fn advance(
+    fn update_state(
         &mut self,
         now: UnixMillis,
         step: impl FnOnce(&mut Pool, PoolSharing) -> RequestState,
@@ -263,14 +264,14 @@ impl PoolRequest {
         work: impl FnOnce(&mut ShardEntry, PoolSharing) -> T,
     ) -> Option<T> {
         let pools = self.counters.pools();
-        let mut shard = pools.shard(self.pool.key);
+        let mut shard = pools.lock_shard(self.pool.key);
         let entry = shard.pools.get_mut(&self.pool.key)?;
         if now > self.updated_at {
             self.updated_at = now;
-            entry.pool.update(entry.pool.shape(), now);
+            entry.pool.advance_to(entry.pool.shape(), now);
         }
         let (result, wakes) = self.pool.apply(&self.counters, entry, now, work);
-        self.wakes_replication |= wakes;
+        self.must_wake_replication |= wakes;
         Some(result)
     }
 
@@ -279,8 +280,8 @@ impl PoolRequest {
     }
 
     /// Returns and clears the flag that replication must be woken.
-    pub(crate) fn take_wake_flag(&mut self) -> bool {
-        std::mem::take(&mut self.wakes_replication)
+    pub(crate) fn take_replication_wake_flag(&mut self) -> bool {
+        std::mem::take(&mut self.must_wake_replication)
     }
 
     /// Ends the request. Granted tokens stay spent or held if it `is_admitted`. Returns whether replication must be woken.
@@ -291,17 +292,17 @@ impl PoolRequest {
             self.with_pool(self.updated_at, |entry, sharing| {
                 entry.ref_count -= 1;
                 let is_granted = match state {
-                    RequestState::Waiting(_) => entry.pool.cancel(ticket, sharing),
+                    RequestState::Waiting(_) => entry.pool.cancel_waiter(ticket, sharing),
                     decided => decided == RequestState::Granted,
                 };
                 if is_granted && !keeps {
-                    entry.pool.give_back(cost, sharing);
+                    entry.pool.return_capacity(cost, sharing);
                 } else if is_granted && !has_holds {
-                    entry.pool.settle(cost, cost, sharing);
+                    entry.pool.settle_hold(cost, cost, sharing);
                 }
             });
         }
-        self.take_wake_flag()
+        self.take_replication_wake_flag()
     }
 }
 
@@ -348,7 +349,7 @@ impl Permit {
     }
 
     /// Marks the request as admitted: its tokens are spent, and the permit keeps only its slots.
-    pub(crate) fn commit(&mut self) {
+    pub(crate) fn commit_tokens(&mut self) {
         self.0.retain(|request| {
             let is_bucket = request.pool.shape.is_bucket();
             if is_bucket {

@@ -11,8 +11,8 @@ use weir_rules::UnixMillis;
 pub(crate) struct Waiters {
     waiting: VecDeque<Waiter>,
     denied_tickets: BTreeSet<u64>,
-    cost: u64,
-    queued_count: usize,
+    total_cost: u64,
+    rule_queue_len: usize,
     has_mixed_costs: bool,
 }
 
@@ -59,14 +59,14 @@ impl Waiters {
     }
 
     /// Returns the cost of all waiting requests.
-    pub(crate) fn cost(&self) -> u64 {
-        self.cost
+    pub(crate) fn total_cost(&self) -> u64 {
+        self.total_cost
     }
 
     /// Returns the smallest grant that serves a request. Only the rule's queue is served strictly in order.
     pub(crate) fn next_cost(&self) -> u64 {
         let mut costs = self.waiting.iter().map(|waiter| waiter.cost);
-        let cost = if self.has_mixed_costs && self.queued_count == 0 {
+        let cost = if self.has_mixed_costs && self.rule_queue_len == 0 {
             costs.min()
         } else {
             costs.next()
@@ -74,8 +74,8 @@ impl Waiters {
         cost.unwrap_or(0)
     }
 
-    pub(crate) fn queued_count(&self) -> usize {
-        self.queued_count
+    pub(crate) fn rule_queue_len(&self) -> usize {
+        self.rule_queue_len
     }
 
     pub(crate) fn has_mixed_costs(&self) -> bool {
@@ -90,8 +90,8 @@ impl Waiters {
 
     pub(crate) fn push(&mut self, waiter: Waiter) {
         self.has_mixed_costs = self.has_other_cost(waiter.cost);
-        self.cost += waiter.cost;
-        self.queued_count += usize::from(waiter.is_in_rule_queue);
+        self.total_cost += waiter.cost;
+        self.rule_queue_len += usize::from(waiter.is_in_rule_queue);
         self.waiting.push_back(waiter);
     }
 
@@ -105,15 +105,15 @@ impl Waiters {
     /// Takes a request out of the rule's queue, so that the arbiter's next reply decides it.
     pub(crate) fn leave_rule_queue(&mut self, ticket: u64) {
         if let Some(at) = self.position(ticket) {
-            self.queued_count -= usize::from(std::mem::take(&mut self.waiting[at].is_in_rule_queue));
+            self.rule_queue_len -= usize::from(std::mem::take(&mut self.waiting[at].is_in_rule_queue));
         }
     }
 
     /// Removes and wakes a request that was served or cancelled.
     pub(crate) fn remove(&mut self, ticket: u64) -> Option<Waiter> {
         let waiter = self.waiting.remove(self.position(ticket)?)?;
-        self.cost -= waiter.cost;
-        self.queued_count -= usize::from(waiter.is_in_rule_queue);
+        self.total_cost -= waiter.cost;
+        self.rule_queue_len -= usize::from(waiter.is_in_rule_queue);
         waiter.wake();
         Some(waiter)
     }
@@ -121,7 +121,7 @@ impl Waiters {
     /// Removes and wakes the requests that are not queued and fit `amount` together. Returns their cost.
     pub(crate) fn remove_fitting(&mut self, amount: u64) -> u64 {
         let mut cost = 0;
-        if self.has_mixed_costs && amount > 0 && self.queued_count < self.waiting.len() {
+        if self.has_mixed_costs && amount > 0 && self.rule_queue_len < self.waiting.len() {
             self.waiting.retain(|waiter| {
                 let fits = !waiter.is_in_rule_queue && waiter.cost <= amount - cost;
                 if fits {
@@ -131,7 +131,7 @@ impl Waiters {
                 !fits
             });
         }
-        self.cost -= cost;
+        self.total_cost -= cost;
         cost
     }
 
@@ -140,8 +140,8 @@ impl Waiters {
     }
 
     /// Denies the requests before `ticket` that are not queued and cost more than `available`. Returns whether there were any.
-    pub(crate) fn deny(&mut self, ticket: u64, available: u64) -> bool {
-        self.queued_count < self.len()
+    pub(crate) fn deny_unaffordable_before(&mut self, ticket: u64, available: u64) -> bool {
+        self.rule_queue_len < self.len()
             && self.first().is_some_and(|first| first.ticket < ticket)
             && self.deny_where(|waiter| {
                 waiter.ticket < ticket && !waiter.is_in_rule_queue && waiter.cost > available
@@ -159,7 +159,7 @@ impl Waiters {
         let is_late = |waiter: &Waiter, ahead| waiter.is_in_rule_queue && is_late(waiter, ahead);
         let (mut ahead, last) = (0, self.waiting.back());
         let has_late = self.first().is_some_and(|first| is_late(first, 0))
-            || last.is_some_and(|last| is_late(last, self.cost - last.cost));
+            || last.is_some_and(|last| is_late(last, self.total_cost - last.cost));
         has_late
             && self.deny_where(|waiter| {
                 let is_denied = is_late(waiter, ahead);
@@ -174,8 +174,8 @@ impl Waiters {
         self.waiting.retain(|waiter| {
             let is_denied = is_denied(waiter);
             if is_denied {
-                self.cost -= waiter.cost;
-                self.queued_count -= usize::from(waiter.is_in_rule_queue);
+                self.total_cost -= waiter.cost;
+                self.rule_queue_len -= usize::from(waiter.is_in_rule_queue);
                 self.denied_tickets.insert(waiter.ticket);
                 waiter.wake();
             }

@@ -24,7 +24,7 @@ impl StandbySlots {
         report: &PoolReport,
         keys_max: usize,
     ) {
-        let (serial, slots) = (report.serial, report.used.cast_unsigned());
+        let (serial, slots) = (report.serial, report.used_capacity.cast_unsigned());
         let known = self.0.get(&(key, node));
         if known.is_some_and(|known| known.serial > serial) {
             return;
@@ -44,7 +44,7 @@ impl StandbySlots {
     }
 
     /// Removes the reports of a departed `node`, whose index may be reused.
-    pub(crate) fn forget(&mut self, node: OriginIndex) {
+    pub(crate) fn remove_node(&mut self, node: OriginIndex) {
         self.0.retain(|(_, holder), _| *holder != node);
     }
 }

@@ -22,44 +22,44 @@ impl SerialCounter {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaseUsage {
     pub(crate) effective_limit: u64,
-    pub(crate) count: u64,
+    pub(crate) local_hits: u64,
     pub(crate) demand: LeaseDemand,
 }
 
 impl LeaseUsage {
     pub(crate) fn covered_count(&self) -> u64 {
-        (self.count + self.demand.covered_hits).min(COUNT_MAX)
+        (self.local_hits + self.demand.covered_hits).min(COUNT_MAX)
     }
 
-    fn wanted_count(&self) -> u64 {
+    fn hits_with_all_demand(&self) -> u64 {
         (self.covered_count() + self.demand.uncovered_hits).min(COUNT_MAX)
     }
 }
 
 /// The holder's state for the lease of one row: its term, ceiling and outstanding request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct LeaseAccount {
+pub(crate) struct HeldWindowLease {
     lease_term: u64,
-    lease: u64,
+    ceiling: u64,
     /// The serial number and the wanted count of the newest request without a final reply.
     pending_request: Option<(u64, u64)>,
 }
 
-impl LeaseAccount {
+impl HeldWindowLease {
     /// Opens an account for the current `lease`.
     pub(crate) fn open(lease: u64, serials: &mut SerialCounter) -> Self {
         Self {
             lease_term: serials.next(),
-            lease,
+            ceiling: lease,
             pending_request: None,
         }
     }
 
-    pub(crate) fn lease(&self) -> u64 {
-        self.lease
+    pub(crate) fn ceiling(&self) -> u64 {
+        self.ceiling
     }
 
-    pub(crate) fn has_request(&self) -> bool {
+    pub(crate) fn has_pending_request(&self) -> bool {
         self.pending_request.is_some()
     }
 
@@ -68,7 +68,7 @@ impl LeaseAccount {
         usage.demand.uncovered_hits > 0
             && self
                 .pending_request
-                .is_none_or(|(_, wanted)| wanted < usage.wanted_count())
+                .is_none_or(|(_, wanted)| wanted < usage.hits_with_all_demand())
     }
 
     /// Stops waiting for a reply. A late reply still raises the lease.
@@ -77,8 +77,8 @@ impl LeaseAccount {
     }
 
     /// Lowers the lease to `ceiling`. The caller must apply the lower lease before it reads the count for its next report.
-    pub(crate) fn release(&mut self, ceiling: u64, serials: &mut SerialCounter) {
-        if ceiling < self.lease {
+    pub(crate) fn lower_ceiling(&mut self, ceiling: u64, serials: &mut SerialCounter) {
+        if ceiling < self.ceiling {
             *self = Self::open(ceiling, serials);
         }
     }
@@ -88,41 +88,41 @@ impl LeaseAccount {
         if grant.term != self.lease_term {
             return false;
         }
-        self.lease = self.lease.max(grant.lease);
+        self.ceiling = self.ceiling.max(grant.lease_ceiling);
         if matches!(
             grant.status,
             GrantStatus::Complete | GrantStatus::Exhausted { .. }
         ) {
             self.pending_request
-                .take_if(|(serial, _)| *serial <= grant.serial);
+                .take_if(|(serial, _)| *serial <= grant.acknowledged_report_serial);
         }
         true
     }
 
     /// Returns the next report for the arbiter. With `is_request`, the account then expects a reply.
-    pub(crate) fn report(
+    pub(crate) fn next_report(
         &mut self,
         usage: &LeaseUsage,
         is_request: bool,
         serials: &mut SerialCounter,
     ) -> LeaseReport {
         // Requests that were decided without a lease may have exceeded it.
-        self.lease = self.lease.max(usage.covered_count());
+        self.ceiling = self.ceiling.max(usage.covered_count());
         let serial = serials.next();
         if is_request {
-            self.pending_request = Some((serial, usage.wanted_count()));
+            self.pending_request = Some((serial, usage.hits_with_all_demand()));
         }
         LeaseReport {
-            serial,
+            report_serial: serial,
             term: self.lease_term,
-            room: usage.effective_limit,
-            count: usage.count,
-            lease: self.lease,
+            effective_limit: usage.effective_limit,
+            admitted_hits: usage.local_hits,
+            lease_ceiling: self.ceiling,
             covered: usage.covered_count(),
-            wanted: usage.wanted_count(),
-            next_cost: usage.demand.next_cost,
+            wanted_ceiling: usage.hits_with_all_demand(),
+            first_uncovered_cost: usage.demand.first_uncovered_cost,
             has_mixed_costs: usage.demand.has_mixed_costs,
-            is_conditional: usage.demand.needs_other_rows,
+            depends_on_other_limits: usage.demand.has_multi_row_waiters,
             is_request,
         }
     }

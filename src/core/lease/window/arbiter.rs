@@ -11,7 +11,7 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::{EVICTED_COUNT_ORIGIN, LOCAL};
 use crate::gossip::rows::row::RowState;
-use crate::lease::peers::Context;
+use crate::lease::peers::LeaseContext;
 use crate::lease::peers::peer_set::Peers;
 
 /// An idle ledger is kept until the counts under its grants have been replicated, with a wide margin.
@@ -22,7 +22,7 @@ const LEDGERS_MAX: usize = 1 << 16;
 impl WindowLeases {
     pub(crate) fn handle_report(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaseContext<'_>,
         from: OriginIndex,
         key: RowKey,
         report: LeaseReport,
@@ -30,9 +30,11 @@ impl WindowLeases {
         // At most one ledger per row. Beyond that, lease requests time out, which the requesting node reports.
         let has_room = self.ledgers.len() < LEDGERS_MAX.max(cx.counters.capacity() as usize);
         let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
-        if is_wanted && !cx.peers.has_yielded_key(key.key) {
-            let ledger = self.ledgers.touch(key, cx.now.monotonic, Ledger::default);
-            ledger.handle_report(from, report, cx.peers.timeout(), cx.now.monotonic);
+        if is_wanted && !cx.peers.has_ceded_arbitration(key.key) {
+            let ledger = self
+                .ledgers
+                .touch_or_insert(key, cx.now.monotonic, Ledger::default);
+            ledger.handle_report(from, report, cx.peers.reply_timeout(), cx.now.monotonic);
             self.changed_ledgers.insert(key);
         }
     }
@@ -40,11 +42,11 @@ impl WindowLeases {
     /// Runs the allocation of each ledger that has changed, and sends its grants.
     pub(crate) fn allocate_changed_ledgers(&mut self, peers: &mut Peers, known: KnownState<'_>, now: Now) {
         while let Some(key) = self.changed_ledgers.pop_first() {
-            self.allocate(peers, known, key, now);
+            self.allocate_ledger(peers, known, key, now);
         }
     }
 
-    fn allocate(&mut self, peers: &mut Peers, known: KnownState<'_>, key: RowKey, now: Now) {
+    fn allocate_ledger(&mut self, peers: &mut Peers, known: KnownState<'_>, key: RowKey, now: Now) {
         let Some(ledger) = self.ledgers.get_mut(&key) else {
             return;
         };
@@ -54,10 +56,10 @@ impl WindowLeases {
                 ledger.merge_count(peer.origin(), peer.count());
             }
         }
-        ledger.merge_count(EVICTED_COUNT_ORIGIN, known.inherited_hits(&key));
+        ledger.merge_count(EVICTED_COUNT_ORIGIN, known.hits_from_evicted_row(&key));
         let cluster = peers.cluster();
         let mut grants = Vec::new();
-        ledger.allocate(cluster, now.monotonic, &mut grants);
+        ledger.allocate_leases(cluster, now.monotonic, &mut grants);
         let timer = ledger.poll_timeout();
         self.ledgers.set_timer(key, timer);
         for (node, grant) in grants {

@@ -3,20 +3,20 @@
 use weir_rules::RowKey;
 
 use super::WindowLeases;
-use super::account::{LeaseAccount, LeaseUsage};
+use super::account::{HeldWindowLease, LeaseUsage};
 use super::size::{self, Lease};
 use crate::counters::Counters;
 use crate::counters::lease_state::LeasedRow;
 use crate::decide::LeaseDemand;
 use crate::gossip::codec::{GrantStatus, LeaseGrant, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::peers::Context;
+use crate::lease::peers::LeaseContext;
 use crate::lease::peers::link::backoff;
 use crate::table::{RowRef, RowView};
 
 /// The account of one row's lease, with its arbiter and retry count.
-pub(crate) struct HeldLease {
-    account: LeaseAccount,
+pub(crate) struct LeaseReportingState {
+    held_lease: HeldWindowLease,
     arbiter: OriginIndex,
     /// The number of retransmissions since the last reply.
     retransmissions: u32,
@@ -24,11 +24,11 @@ pub(crate) struct HeldLease {
 
 /// The reason for reviewing the lease of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReviewCause {
+pub(crate) enum LeaseReviewTrigger {
     /// The row's waiting requests, lease or arbiter have changed.
-    Demand,
+    DemandChanged,
     /// This node has counted hits in the row.
-    Hits,
+    HitsCounted,
     /// The retransmission timer has expired.
     Retry,
     /// An arbiter has sent [`GrantStatus::Recall`].
@@ -41,22 +41,32 @@ pub(crate) enum ReviewCause {
 
 /// Returns the row's lease ceiling, capped at the upper bound that a new arbiter would derive from the replicated count.
 fn ceiling_without_ledger(counters: &Counters, leased: &LeasedRow) -> u64 {
-    let most = size::upper_bound(leased.view.own, leased.effective_limit, counters.lead().nodes());
+    let most = size::upper_bound(
+        leased.view.own,
+        leased.effective_limit,
+        counters.lead().node_count(),
+    );
     leased.lease.ceiling.min(most)
 }
 
-fn usage_of(counters: &Counters, row: RowRef, leased: &LeasedRow) -> LeaseUsage {
+fn lease_usage_of(counters: &Counters, row: RowRef, leased: &LeasedRow) -> LeaseUsage {
     LeaseUsage {
         effective_limit: leased.effective_limit,
-        count: leased.view.own,
+        local_hits: leased.view.own,
         demand: counters.waiting().demand(row, leased.unused_lease_hits()),
     }
 }
 
 impl WindowLeases {
     /// Handles new hits in `row`, counted by this node or by a peer. The row must not be in bounded mode.
-    pub(crate) fn handle_count(&mut self, cx: &mut Context<'_>, row: RowRef, view: &RowView, is_local: bool) {
-        if !cx.counters.is_leased(view.key.rule) {
+    pub(crate) fn handle_new_hits(
+        &mut self,
+        cx: &mut LeaseContext<'_>,
+        row: RowRef,
+        view: &RowView,
+        is_local: bool,
+    ) {
+        if !cx.counters.uses_leases(view.key.rule) {
             return;
         }
         if self.ledgers.has_timers() && self.ledgers.timer(&view.key).is_some() {
@@ -65,17 +75,17 @@ impl WindowLeases {
         let may_be_low = is_local && view.own > 1 && !cx.counters.lead().is_free();
         if may_be_low || self.holdings.has_timers() && self.holdings.timer(&row).is_some() {
             let trigger = if is_local {
-                ReviewCause::Hits
+                LeaseReviewTrigger::HitsCounted
             } else {
-                ReviewCause::Demand
+                LeaseReviewTrigger::DemandChanged
             };
             self.review_lease(cx, row, trigger);
         }
     }
 
     /// Requests a lease, if needed, for the requests that wait for `row`.
-    pub(crate) fn handle_demand(&mut self, cx: &mut Context<'_>, row: RowRef) {
-        self.review_lease(cx, row, ReviewCause::Demand);
+    pub(crate) fn handle_demand(&mut self, cx: &mut LeaseContext<'_>, row: RowRef) {
+        self.review_lease(cx, row, LeaseReviewTrigger::DemandChanged);
     }
 
     /// Gives up all explicit leases, and the grants in transit.
@@ -83,7 +93,7 @@ impl WindowLeases {
         counters.revoke_leases();
         for row in self.holdings.keys() {
             if let Some(holding) = self.holdings.get_mut(&row) {
-                holding.account = LeaseAccount::open(0, &mut self.serials);
+                holding.held_lease = HeldWindowLease::open(0, &mut self.serials);
             }
         }
     }
@@ -91,7 +101,7 @@ impl WindowLeases {
     /// Applies a grant or recall from an arbiter, and wakes or denies the waiting requests.
     pub(crate) fn handle_grant(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaseContext<'_>,
         from: OriginIndex,
         key: RowKey,
         grant: LeaseGrant,
@@ -105,27 +115,30 @@ impl WindowLeases {
                 let count = view.map_or(0, |view| view.own);
                 let usage = LeaseUsage {
                     effective_limit: 0,
-                    count,
+                    local_hits: count,
                     demand: LeaseDemand::default(),
                 };
-                let report =
-                    LeaseAccount::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
+                let report = HeldWindowLease::open(count, &mut self.serials).next_report(
+                    &usage,
+                    false,
+                    &mut self.serials,
+                );
                 cx.peers.send(from, key, LeaseMessage::LeaseReport(report));
             }
             return;
         };
         if let Some(holding) = self.holdings.get_mut(&row)
-            && holding.account.handle_grant(&grant)
+            && holding.held_lease.handle_grant(&grant)
         {
             holding.retransmissions = 0;
             let lease = Lease {
-                ceiling: holding.account.lease(),
-                peer_hits: grant.others,
+                ceiling: holding.held_lease.ceiling(),
+                peer_hits: grant.other_nodes_hits,
             };
             cx.counters.set_lease(row, lease);
             let own = cx.counters.view(row).map_or(0, |view| view.own);
             let unused = lease.ceiling.saturating_sub(own);
-            if let GrantStatus::Exhausted { most } = grant.status {
+            if let GrantStatus::Exhausted { count_max: most } = grant.status {
                 cx.counters.waiting().remain(row, most.saturating_sub(own));
             }
             if lease.ceiling > leased.lease.ceiling {
@@ -133,119 +146,133 @@ impl WindowLeases {
             }
         }
         let trigger = match grant.status {
-            GrantStatus::Recall { keep, preempts } => ReviewCause::Recall { from, keep, preempts },
-            _ => ReviewCause::Demand,
+            GrantStatus::Recall { keep, preempts } => LeaseReviewTrigger::Recall { from, keep, preempts },
+            _ => LeaseReviewTrigger::DemandChanged,
         };
         self.review_lease(cx, row, trigger);
     }
 
     /// Denies the waiting requests that exceed the limit, and reports to the arbiter if necessary.
-    pub(crate) fn review_lease(&mut self, cx: &mut Context<'_>, row: RowRef, trigger: ReviewCause) {
-        let nodes = cx.counters.lead().nodes();
-        let is_recall = matches!(trigger, ReviewCause::Recall { .. });
+    pub(crate) fn review_lease(
+        &mut self,
+        cx: &mut LeaseContext<'_>,
+        row: RowRef,
+        trigger: LeaseReviewTrigger,
+    ) {
+        let nodes = cx.counters.lead().node_count();
+        let is_recall = matches!(trigger, LeaseReviewTrigger::Recall { .. });
         let leased = cx.counters.leased_row(row, cx.now.wall);
         let Some(leased) = leased.filter(|_| is_recall || !cx.counters.lead().is_free()) else {
             // The row is gone, or leases no longer apply to it, so the waiting requests are evaluated again.
             self.holdings.set_timer(row, None);
             return cx.counters.waiting().rights_came(row, u64::MAX);
         };
-        cx.counters.waiting().remain(row, leased.remaining());
-        let usage = usage_of(cx.counters, row, &leased);
+        cx.counters.waiting().remain(row, leased.remaining_hits());
+        let usage = lease_usage_of(cx.counters, row, &leased);
         let (ceiling, limit) = (leased.lease.ceiling, leased.effective_limit);
-        let is_low = size::needs_renewal(usage.count, ceiling, leased.total(), limit, nodes);
+        let is_low = size::needs_renewal(usage.local_hits, ceiling, leased.cluster_hits(), limit, nodes);
         let has_waiters = usage.demand.covered_hits + usage.demand.uncovered_hits > 0;
-        if !(has_waiters || is_recall || is_low && trigger == ReviewCause::Hits) {
-            if trigger == ReviewCause::Retry
+        if !(has_waiters || is_recall || is_low && trigger == LeaseReviewTrigger::HitsCounted) {
+            if trigger == LeaseReviewTrigger::Retry
                 && let Some(holding) = self.holdings.get_mut(&row)
             {
                 // An unanswered renewal is repeated with the next hit.
-                holding.account.cancel_request();
+                holding.held_lease.cancel_request();
             }
             let holding = self.holdings.get(&row);
-            let is_renewing = holding.is_some_and(|holding| holding.account.has_request());
+            let is_renewing = holding.is_some_and(|holding| holding.held_lease.has_pending_request());
             if !is_renewing {
                 self.holdings.set_timer(row, None);
             }
             return;
         }
-        if trigger == ReviewCause::Retry && usage.demand.covered_hits > 0 {
+        if trigger == LeaseReviewTrigger::Retry && usage.demand.covered_hits > 0 {
             cx.counters.waiting().rights_came(row, leased.unused_lease_hits());
         }
-        self.report(cx, row, (leased, usage), trigger);
+        self.send_report(cx, row, (leased, usage), trigger);
     }
 
-    fn report(
+    fn send_report(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaseContext<'_>,
         row: RowRef,
         (mut leased, mut usage): (LeasedRow, LeaseUsage),
-        trigger: ReviewCause,
+        trigger: LeaseReviewTrigger,
     ) {
         let (key, serials) = (leased.view.key, &mut self.serials);
         let arbiter = cx.peers.arbiter(key.key);
-        let holding = self.holdings.touch(row, cx.now.monotonic, || HeldLease {
-            account: LeaseAccount::open(leased.lease.ceiling, serials),
-            arbiter,
-            retransmissions: 0,
-        });
+        let holding = self
+            .holdings
+            .touch_or_insert(row, cx.now.monotonic, || LeaseReportingState {
+                held_lease: HeldWindowLease::open(leased.lease.ceiling, serials),
+                arbiter,
+                retransmissions: 0,
+            });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
             // This voids the outstanding request and the grants in transit. The new arbiter has no ledger.
-            holding.account = LeaseAccount::open(ceiling_without_ledger(cx.counters, &leased), serials);
+            holding.held_lease = HeldWindowLease::open(ceiling_without_ledger(cx.counters, &leased), serials);
             holding.retransmissions = 0;
         }
-        let account = &mut holding.account;
-        if leased.lease.ceiling.max(usage.count + usage.demand.covered_hits) < account.lease()
+        let account = &mut holding.held_lease;
+        if leased
+            .lease
+            .ceiling
+            .max(usage.local_hits + usage.demand.covered_hits)
+            < account.ceiling()
             && cx.counters.lease(row).is_some()
         {
             // A change of the rules has lowered the lease.
-            *account = LeaseAccount::open(leased.lease.ceiling.max(usage.count), serials);
+            *account = HeldWindowLease::open(leased.lease.ceiling.max(usage.local_hits), serials);
         }
-        let had_request = account.has_request();
+        let had_request = account.has_pending_request();
         match trigger {
-            ReviewCause::Recall { keep, preempts, .. } => {
+            LeaseReviewTrigger::Recall { keep, preempts, .. } => {
                 let needed = if preempts {
-                    usage.count
+                    usage.local_hits
                 } else {
                     usage.covered_count()
                 };
-                account.release(needed + keep, serials);
+                account.lower_ceiling(needed + keep, serials);
             }
             // The unused part is too small for any waiting request, and releasing it now voids no grant.
             _ if usage.demand.uncovered_hits > 0 && !had_request => {
-                account.release(usage.covered_count(), serials);
+                account.lower_ceiling(usage.covered_count(), serials);
             }
             _ => {}
         }
         let stored = cx.counters.lease(row);
-        if stored.is_none_or(|lease| lease.ceiling != account.lease()) {
-            leased.lease.ceiling = account.lease();
+        if stored.is_none_or(|lease| lease.ceiling != account.ceiling()) {
+            leased.lease.ceiling = account.ceiling();
             cx.counters.set_lease(row, leased.lease);
             // Requests may have used the higher lease until now.
-            leased.view.own = cx.counters.view(row).map_or(usage.count, |view| view.own);
-            usage = usage_of(cx.counters, row, &leased);
+            leased.view.own = cx.counters.view(row).map_or(usage.local_hits, |view| view.own);
+            usage = lease_usage_of(cx.counters, row, &leased);
         }
         let is_uncovered = usage.demand.uncovered_hits > 0;
         let must_request = account.needs_request(&usage)
             || match trigger {
-                ReviewCause::Hits => !account.has_request() && usage.demand.covered_hits == 0,
-                ReviewCause::Retry => is_uncovered,
-                ReviewCause::Recall { from, .. } => from == arbiter && is_uncovered,
-                ReviewCause::Demand => false,
+                LeaseReviewTrigger::HitsCounted => {
+                    !account.has_pending_request() && usage.demand.covered_hits == 0
+                }
+                LeaseReviewTrigger::Retry => is_uncovered,
+                LeaseReviewTrigger::Recall { from, .. } => from == arbiter && is_uncovered,
+                LeaseReviewTrigger::DemandChanged => false,
             };
         let recaller = match trigger {
-            ReviewCause::Recall { from, .. } if !(must_request && from == arbiter) => Some(from),
+            LeaseReviewTrigger::Recall { from, .. } if !(must_request && from == arbiter) => Some(from),
             _ => None,
         };
-        if recaller == Some(arbiter) || trigger == ReviewCause::Retry && !must_request {
+        if recaller == Some(arbiter) || trigger == LeaseReviewTrigger::Retry && !must_request {
             // The outstanding request will get no reply.
             account.cancel_request();
         }
-        let reply = recaller.map(|to| (to, account.report(&usage, false, serials)));
-        let request = must_request.then(|| (arbiter, account.report(&usage, true, serials)));
-        holding.retransmissions += u32::from(trigger == ReviewCause::Retry);
+        let reply = recaller.map(|to| (to, account.next_report(&usage, false, serials)));
+        let request = must_request.then(|| (arbiter, account.next_report(&usage, true, serials)));
+        holding.retransmissions += u32::from(trigger == LeaseReviewTrigger::Retry);
         let retry_at = cx.now.monotonic + backoff(cx.peers.retry_interval(arbiter), holding.retransmissions);
-        let is_active = holding.account.has_request() || usage.demand.covered_hits > 0 || is_uncovered;
-        let keeps_timer = trigger != ReviewCause::Retry && (had_request || !must_request);
+        let is_active =
+            holding.held_lease.has_pending_request() || usage.demand.covered_hits > 0 || is_uncovered;
+        let keeps_timer = trigger != LeaseReviewTrigger::Retry && (had_request || !must_request);
         let running = self.holdings.timer(&row).filter(|_| keeps_timer);
         self.holdings
             .set_timer(row, is_active.then(|| running.unwrap_or(retry_at)));
@@ -255,8 +282,8 @@ impl WindowLeases {
     }
 
     /// Closes idle accounts. Their leases stay, within the bound that an arbiter derives from the count.
-    pub(crate) fn close_idle_accounts(&mut self, cx: &mut Context<'_>) {
-        let cutoff = cx.now.monotonic.saturating_sub(cx.peers.timeout());
+    pub(crate) fn close_idle_held_leases(&mut self, cx: &mut LeaseContext<'_>) {
+        let cutoff = cx.now.monotonic.saturating_sub(cx.peers.reply_timeout());
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
             if let Some(leased) = cx.counters.leased_row(row, cx.now.wall) {
                 let (ceiling, peer_hits) = (ceiling_without_ledger(cx.counters, &leased), 0);

@@ -15,7 +15,7 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::cluster::Cluster;
 
 /// Returns when a request stops waiting for a recall: late enough for a silent holder to be suspected first.
-fn deadline(timeout: Duration, now: Duration) -> Duration {
+fn recall_wait_deadline(timeout: Duration, now: Duration) -> Duration {
     now + 2 * timeout
 }
 
@@ -26,7 +26,7 @@ pub(crate) type Grants = Vec<(OriginIndex, LeaseGrant)>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Ledger {
     /// The G-Counter of the row: replicated counts, merged with the newer ones in reports.
-    counts: VClock<OriginIndex>,
+    hits_by_node: VClock<OriginIndex>,
     /// The nodes that have reported, sorted by node.
     entries: SmallVec<[Holder; 1]>,
     /// The nodes that wait for a reply, in the order of arrival. Each has a deadline, which a partial grant extends.
@@ -43,11 +43,11 @@ struct Holder {
     node: OriginIndex,
     report: LWWReg<LeaseReport, u64>,
     /// The upper bound of the node's lease.
-    lease: u64,
+    lease_ceiling: u64,
     /// The node's count once the waiting requests that fit its lease are admitted.
     covered_count: u64,
     /// The time until which `covered` counts as spent. By then it has been replicated, or the clients have disconnected.
-    covered_until: Duration,
+    demand_covered_until: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -69,7 +69,7 @@ struct HitTotals {
 impl Ledger {
     /// Merges a replicated count.
     pub(crate) fn merge_count(&mut self, node: OriginIndex, count: u64) {
-        self.counts.apply(Dot::new(node, count));
+        self.hits_by_node.apply(Dot::new(node, count));
     }
 
     /// Merges a report, and queues it if it is a request.
@@ -80,47 +80,52 @@ impl Ledger {
         timeout: Duration,
         now: Duration,
     ) {
-        self.merge_count(node, report.count);
-        let at = self.position(node).unwrap_or_else(|at| {
+        self.merge_count(node, report.admitted_hits);
+        let at = self.entry_index(node).unwrap_or_else(|at| {
             self.entries.insert(at, Holder::default());
             self.entries[at].node = node;
             at
         });
         let entry = &mut self.entries[at];
-        if report.serial < entry.report.marker {
+        if report.report_serial < entry.report.marker {
             return;
         }
         let is_new_term = report.term != entry.report.val.term;
-        entry.report.update(report, report.serial);
+        entry.report.update(report, report.report_serial);
         let report = entry.report.val;
         // A grant may be in transit, or a new term may have voided it. Other nodes have been denied because of the requests
         // that it covers, so these keep their hits.
-        let keeps_covered = !is_new_term || now < entry.covered_until && !report.is_conditional;
+        let keeps_covered =
+            !is_new_term || now < entry.demand_covered_until && !report.depends_on_other_limits;
         let granted = if keeps_covered { entry.covered_count } else { 0 };
         entry.covered_count = report.covered;
         entry.covered_count += entry.usable_hits(granted.saturating_sub(report.covered));
         if is_new_term {
-            entry.lease = entry.covered_count;
+            entry.lease_ceiling = entry.covered_count;
         }
-        entry.lease = entry.lease.max(report.lease).max(entry.covered_count);
-        entry.covered_until = now + timeout;
+        entry.lease_ceiling = entry
+            .lease_ceiling
+            .max(report.lease_ceiling)
+            .max(entry.covered_count);
+        entry.demand_covered_until = now + timeout;
         if !report.is_request {
             self.waiting_nodes.retain(|(queued, _)| *queued != node);
             return;
         }
-        self.effective_limit = report.room;
+        self.effective_limit = report.effective_limit;
         if self.waiting_nodes.iter().all(|(queued, _)| *queued != node) {
-            self.waiting_nodes.push((node, deadline(timeout, now)));
+            self.waiting_nodes
+                .push((node, recall_wait_deadline(timeout, now)));
         }
     }
 
     /// Removes the entry and the request of a departed `node`, whose index may be reused.
-    pub(crate) fn forget(&mut self, node: OriginIndex) {
+    pub(crate) fn remove_node(&mut self, node: OriginIndex) {
         self.entries.retain(|entry| entry.node != node);
         self.waiting_nodes.retain(|(queued, _)| *queued != node);
     }
 
-    /// Returns when [`Ledger::allocate`] must run again; `None` if no node waits.
+    /// Returns when [`Ledger::allocate_leases`] must run again; `None` if no node waits.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         let overdue = self.waiting_nodes.iter().map(|(_, until)| *until);
         let retries = self.recalls.iter().map(|recall| recall.retry_at);
@@ -128,30 +133,32 @@ impl Ledger {
     }
 
     /// Serves the queue from the pool of unleased hits, and recalls unused leases for the requests that remain.
-    pub(crate) fn allocate(&mut self, cluster: Cluster<'_>, now: Duration, grants: &mut Grants) {
-        let mut total = self.total(cluster, now);
+    pub(crate) fn allocate_leases(&mut self, cluster: Cluster<'_>, now: Duration, grants: &mut Grants) {
+        let mut total = self.cluster_hit_totals(cluster, now);
         let mut queue = std::mem::take(&mut self.waiting_nodes);
-        queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Holder::priority));
+        queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Holder::allocation_order));
         let mut progress = SmallVec::<[bool; 8]>::new();
         for (node, until) in &mut queue {
-            let has_gained = self.raise_lease(*node, &mut total, cluster, now, Holder::cover_waiters);
+            let has_gained =
+                self.raise_lease(*node, &mut total, cluster, now, Holder::raise_lease_for_waiters);
             if has_gained {
-                *until = deadline(cluster.timeout, now);
+                *until = recall_wait_deadline(cluster.reply_timeout, now);
             }
             progress.push(has_gained);
         }
         let free = self.effective_limit.saturating_sub(total.spent);
         let entries = queue.iter().filter_map(|(node, _)| self.entry(*node));
-        let unmet = entries.filter(|entry| entry.report.val.next_cost <= free && !entry.must_report_again());
+        let unmet = entries
+            .filter(|entry| entry.report.val.first_uncovered_cost <= free && !entry.must_report_again());
         let unmet = unmet.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet_hits()));
         // After a recall, the pool holds at least half of the free hits that no request waits for.
-        let keep = free.saturating_sub(unmet) / (4 * cluster.nodes);
+        let keep = free.saturating_sub(unmet) / (4 * cluster.node_count);
         let is_renewing = |node| unmet == 0 && queue.iter().any(|(queued, _)| *queued == node);
         let mut targets = self.recall_targets(2 * keep, cluster, now);
         targets.retain(|node| !is_renewing(*node));
         for ((node, until), has_gained) in queue.into_iter().zip(progress) {
             let may_wait = now < until;
-            let outlook = RequestOptions {
+            let outlook = LeaseDecisionInputs {
                 has_gained_hits: has_gained,
                 may_lease_spare: unmet == 0,
                 may_wait,
@@ -162,7 +169,7 @@ impl Ledger {
                 self.waiting_nodes.push((node, until));
             }
             if verdict != GrantStatus::Partial || has_gained {
-                grants.push((node, self.grant(node, verdict, total, cluster, now)));
+                grants.push((node, self.build_grant(node, verdict, total, cluster, now)));
             }
         }
         if self.waiting_nodes.is_empty() {
@@ -171,13 +178,13 @@ impl Ledger {
         let waiting = self.waiting_nodes.iter();
         let waiting = waiting.filter_map(|(node, _)| self.entry(*node));
         let uncovered = waiting.filter(|entry| entry.unmet_hits() > 0);
-        let first = uncovered.map(Holder::priority).min();
+        let first = uncovered.map(Holder::allocation_order).min();
         for (node, is_repeated) in self.track_recalls(&targets, keep, cluster, now) {
             // The node has had time to spend its lease, so its requests must be waiting for another row.
-            let yields = |entry: &Holder| first.is_some_and(|first| first < entry.priority());
+            let yields = |entry: &Holder| first.is_some_and(|first| first < entry.allocation_order());
             let preempts = is_repeated && self.entry(node).is_some_and(yields);
             let recall = GrantStatus::Recall { keep, preempts };
-            grants.push((node, self.grant(node, recall, total, cluster, now)));
+            grants.push((node, self.build_grant(node, recall, total, cluster, now)));
         }
     }
 
@@ -185,7 +192,7 @@ impl Ledger {
     fn decide_request(
         &mut self,
         node: OriginIndex,
-        outlook: RequestOptions,
+        outlook: LeaseDecisionInputs,
         total: &mut HitTotals,
         cluster: Cluster<'_>,
         now: Duration,
@@ -198,31 +205,33 @@ impl Ledger {
             return GrantStatus::Complete;
         }
         if entry.unmet_hits() > 0 {
-            let others = total.spent - self.balance(node, cluster, now).spent;
-            return if total.spent.saturating_add(report.next_cost) > room {
+            let others = total.spent - self.node_hit_totals(node, cluster, now).spent;
+            return if total.spent.saturating_add(report.first_uncovered_cost) > room {
                 let most = room.saturating_sub(others).max(entry.covered_count);
-                GrantStatus::Exhausted { most }
+                GrantStatus::Exhausted { count_max: most }
             } else if outlook.may_wait {
                 GrantStatus::Partial
             } else {
                 // Reachable nodes hold the rest for requests that wait for other limits.
-                GrantStatus::Exhausted { most: entry.lease }
+                GrantStatus::Exhausted {
+                    count_max: entry.lease_ceiling,
+                }
             };
         }
-        let own = self.balance(node, cluster, now).spent;
-        let spent = total.spent + report.wanted.saturating_sub(own);
+        let own = self.node_hit_totals(node, cluster, now).spent;
+        let spent = total.spent + report.wanted_ceiling.saturating_sub(own);
         // Spare hits could not be recalled in time from a lagging node.
-        let spare = size::spare_hits(report.wanted, spent, room, cluster.nodes)
+        let spare = size::hits_to_lease_ahead(report.wanted_ceiling, spent, room, cluster.node_count)
             * u64::from(cluster.is_responsive(node));
         if outlook.may_lease_spare {
             self.raise_lease(node, total, cluster, now, |entry, most| {
-                entry.lease = entry.lease.max(most.min(report.wanted + spare));
+                entry.lease_ceiling = entry.lease_ceiling.max(most.min(report.wanted_ceiling + spare));
                 false
             });
         }
-        let is_renewal = report.wanted == report.covered && !outlook.has_gained_hits;
-        let enough = report.wanted + spare.div_ceil(2);
-        let is_short = self.entry(node).is_some_and(|entry| entry.lease < enough);
+        let is_renewal = report.wanted_ceiling == report.covered && !outlook.has_gained_hits;
+        let enough = report.wanted_ceiling + spare.div_ceil(2);
+        let is_short = self.entry(node).is_some_and(|entry| entry.lease_ceiling < enough);
         if is_renewal && is_short && outlook.may_recall {
             GrantStatus::Partial
         } else {
@@ -239,17 +248,17 @@ impl Ledger {
         now: Duration,
         update: impl FnOnce(&mut Holder, u64) -> bool,
     ) -> bool {
-        let Ok(at) = self.position(node) else {
+        let Ok(at) = self.entry_index(node) else {
             return false;
         };
-        let before = self.balance(node, cluster, now);
+        let before = self.node_hit_totals(node, cluster, now);
         let most = self.effective_limit.saturating_sub(total.leased - before.leased);
         let entry = &mut self.entries[at];
         let has_gained = update(entry, most);
         if has_gained {
-            entry.covered_until = now + cluster.timeout;
+            entry.demand_covered_until = now + cluster.reply_timeout;
         }
-        let after = self.balance(node, cluster, now);
+        let after = self.node_hit_totals(node, cluster, now);
         total.leased += after.leased - before.leased;
         total.spent += after.spent - before.spent;
         has_gained
@@ -258,10 +267,10 @@ impl Ledger {
     /// Returns the reachable nodes that may hold more than `unused` hits.
     fn recall_targets(&self, unused: u64, cluster: Cluster<'_>, now: Duration) -> Vec<OriginIndex> {
         let holds = |node: &OriginIndex| {
-            let balance = self.balance(*node, cluster, now);
+            let balance = self.node_hit_totals(*node, cluster, now);
             balance.leased - balance.spent > unused
         };
-        cluster.reachable.iter().copied().filter(holds).collect()
+        cluster.reachable_nodes.iter().copied().filter(holds).collect()
     }
 
     /// Tracks a recall for each of `targets`. Returns the nodes to send one to now, each with whether it is a retransmission.
@@ -292,7 +301,7 @@ impl Ledger {
         to_send
     }
 
-    fn grant(
+    fn build_grant(
         &self,
         node: OriginIndex,
         verdict: GrantStatus,
@@ -304,24 +313,24 @@ impl Ledger {
         let report = entry.map(|entry| entry.report.val).unwrap_or_default();
         // After a timeout the spent hits can exceed the room. Two nodes would then deny their covered requests because of each other.
         let spent = total.spent.min(self.effective_limit);
-        let others = spent.saturating_sub(self.balance(node, cluster, now).spent);
+        let others = spent.saturating_sub(self.node_hit_totals(node, cluster, now).spent);
         LeaseGrant {
-            serial: report.serial,
+            acknowledged_report_serial: report.report_serial,
             term: report.term,
-            lease: entry.map_or(0, |entry| entry.lease),
-            others: others.min(COUNT_MAX),
+            lease_ceiling: entry.map_or(0, |entry| entry.lease_ceiling),
+            other_nodes_hits: others.min(COUNT_MAX),
             status: verdict,
         }
     }
 
-    fn total(&self, cluster: Cluster<'_>, now: Duration) -> HitTotals {
-        let counted = self.counts.iter().map(|dot| *dot.actor);
+    fn cluster_hit_totals(&self, cluster: Cluster<'_>, now: Duration) -> HitTotals {
+        let counted = self.hits_by_node.iter().map(|dot| *dot.actor);
         let holders = self.entries.iter().map(|entry| entry.node);
-        let uncounted = holders.filter(|node| self.counts.get(node) == 0);
+        let uncounted = holders.filter(|node| self.hits_by_node.get(node) == 0);
         let known = counted.chain(uncounted);
-        let unreachable = known.filter(|node| cluster.reachable.binary_search(node).is_err());
-        let nodes = unreachable.chain(cluster.reachable.iter().copied());
-        let balances = nodes.map(|node| self.balance(node, cluster, now));
+        let unreachable = known.filter(|node| cluster.reachable_nodes.binary_search(node).is_err());
+        let nodes = unreachable.chain(cluster.reachable_nodes.iter().copied());
+        let balances = nodes.map(|node| self.node_hit_totals(node, cluster, now));
         // At most 32,768 replicas with 42 bits each.
         balances.fold(HitTotals::default(), |total, one| HitTotals {
             leased: total.leased + one.leased,
@@ -329,32 +338,32 @@ impl Ledger {
         })
     }
 
-    fn balance(&self, node: OriginIndex, cluster: Cluster<'_>, now: Duration) -> HitTotals {
-        let count = self.counts.get(&node);
+    fn node_hit_totals(&self, node: OriginIndex, cluster: Cluster<'_>, now: Duration) -> HitTotals {
+        let count = self.hits_by_node.get(&node);
         let entry = self.entry(node);
         if !cluster.is_responsive(node) {
             // A lagging or unreachable node may read its grants at any time.
             let spent = count.max(entry.map_or(0, |entry| entry.covered_count));
             return HitTotals { leased: spent, spent };
         }
-        let spent = count.max(entry.map_or(0, |entry| entry.spent(now)));
-        let assumed = || size::upper_bound(count, self.effective_limit, cluster.nodes);
-        let leased = entry.map_or_else(assumed, |entry| entry.lease).max(spent);
+        let spent = count.max(entry.map_or(0, |entry| entry.spent_hits(now)));
+        let assumed = || size::upper_bound(count, self.effective_limit, cluster.node_count);
+        let leased = entry.map_or_else(assumed, |entry| entry.lease_ceiling).max(spent);
         HitTotals { leased, spent }
     }
 
-    fn position(&self, node: OriginIndex) -> Result<usize, usize> {
+    fn entry_index(&self, node: OriginIndex) -> Result<usize, usize> {
         self.entries.binary_search_by_key(&node, |entry| entry.node)
     }
 
     fn entry(&self, node: OriginIndex) -> Option<&Holder> {
-        self.position(node).ok().map(|at| &self.entries[at])
+        self.entry_index(node).ok().map(|at| &self.entries[at])
     }
 }
 
 /// The inputs for deciding one node's request in a round of allocation.
 #[derive(Clone, Copy)]
-struct RequestOptions {
+struct LeaseDecisionInputs {
     /// Whether the node has just received hits for its waiting requests.
     has_gained_hits: bool,
     /// Whether spare hits may be leased in advance, because no request waits for hits.
@@ -365,11 +374,11 @@ struct RequestOptions {
 
 impl Holder {
     fn unmet_hits(&self) -> u64 {
-        self.report.val.wanted - self.covered_count
+        self.report.val.wanted_ceiling - self.covered_count
     }
 
-    fn spent(&self, now: Duration) -> u64 {
-        if now < self.covered_until && !self.report.val.is_conditional {
+    fn spent_hits(&self, now: Duration) -> u64 {
+        if now < self.demand_covered_until && !self.report.val.depends_on_other_limits {
             self.covered_count
         } else {
             0
@@ -378,7 +387,7 @@ impl Holder {
 
     /// Returns the part of `available` hits that the uncovered requests are certain to use.
     fn usable_hits(&self, available: u64) -> u64 {
-        let (report, next_cost) = (&self.report.val, self.report.val.next_cost);
+        let (report, next_cost) = (&self.report.val, self.report.val.first_uncovered_cost);
         if available >= self.unmet_hits() {
             self.unmet_hits()
         } else if !report.has_mixed_costs {
@@ -392,11 +401,11 @@ impl Holder {
     }
 
     /// Covers as many waiting requests as a lease of `most` allows. Returns whether that is more than before.
-    fn cover_waiters(&mut self, most: u64) -> bool {
-        let most = most.max(self.lease);
+    fn raise_lease_for_waiters(&mut self, most: u64) -> bool {
+        let most = most.max(self.lease_ceiling);
         let gained = self.usable_hits(most - self.covered_count);
         self.covered_count += gained;
-        self.lease = self.lease.max(self.covered_count);
+        self.lease_ceiling = self.lease_ceiling.max(self.covered_count);
         gained > 0
     }
 
@@ -408,7 +417,7 @@ impl Holder {
 
     /// Orders the nodes in the same way in every ledger, so that two requests cannot each hold a lease that the other
     /// lacks. Unconditional requests come first.
-    fn priority(&self) -> Option<OriginIndex> {
-        self.report.val.is_conditional.then_some(self.node)
+    fn allocation_order(&self) -> Option<OriginIndex> {
+        self.report.val.depends_on_other_limits.then_some(self.node)
     }
 }

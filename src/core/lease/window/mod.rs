@@ -18,18 +18,18 @@ use std::time::Duration;
 
 use weir_rules::RowKey;
 
-use super::peers::Context;
+use super::peers::LeaseContext;
 use super::timed_table::TimedTable;
 use crate::table::RowRef;
 use account::SerialCounter;
-use holder::{HeldLease, ReviewCause};
+use holder::{LeaseReportingState, LeaseReviewTrigger};
 use ledger::Ledger;
 
 /// The window leases of one node, as a holder and as an arbiter.
 #[derive(Default)]
 pub(crate) struct WindowLeases {
     serials: SerialCounter,
-    pub(crate) holdings: TimedTable<RowRef, HeldLease>,
+    pub(crate) holdings: TimedTable<RowRef, LeaseReportingState>,
     pub(crate) ledgers: TimedTable<RowKey, Ledger>,
     /// Ledgers that have changed since their last allocation.
     changed_ledgers: BTreeSet<RowKey>,
@@ -37,16 +37,16 @@ pub(crate) struct WindowLeases {
 
 impl WindowLeases {
     /// Retransmits requests and recalls.
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn handle_timeout(&mut self, cx: &mut LeaseContext<'_>) {
         for row in self.holdings.expired(cx.now.monotonic) {
-            self.review_lease(cx, row, ReviewCause::Retry);
+            self.review_lease(cx, row, LeaseReviewTrigger::Retry);
         }
         self.changed_ledgers
             .extend(self.ledgers.expired(cx.now.monotonic));
     }
 
     /// Reviews all pending leases and ledgers, after the members, their conditions or the arbiters may have changed.
-    pub(crate) fn review_all(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn review_leases_and_ledgers(&mut self, cx: &mut LeaseContext<'_>) {
         for row in self.holdings.expired(Duration::MAX) {
             self.handle_demand(cx, row);
         }

@@ -1,4 +1,4 @@
-//! Model checks of [`LeaseAccount`] and [`Ledger`], the code that production runs, on three nodes.
+//! Model checks of [`HeldWindowLease`] and [`Ledger`], the code that production runs, on three nodes.
 //!
 //! A message that was sent may arrive at any later time, repeatedly or never. Counts are replicated at any time or never.
 //! Clients may disconnect while they wait. Time stands still: a timeout is the action that suspects an arbiter.
@@ -8,25 +8,25 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::account::{LeaseAccount, LeaseUsage, SerialCounter};
+use super::account::{HeldWindowLease, LeaseUsage, SerialCounter};
 use super::ledger::Ledger;
 use super::size;
-use crate::bounded::model::{assert_holds, assert_violates};
+use crate::bounded::model::{assert_properties_hold, assert_violates};
 use crate::decide::LeaseDemand;
 use crate::gossip::codec::{GrantStatus, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::cluster::Cluster;
 
-const NODES: usize = 3;
-const BOUND_INVARIANT: &str = "the admitted hits and the unused leases stay within the bound";
+const NODE_COUNT: usize = 3;
+const ADMISSION_BOUND_INVARIANT: &str = "the admitted hits and the unused leases stay within the bound";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     None,
     /// The arbiter forgets its ledger once the counts are replicated and the accounts are closed.
-    IdleLedger,
+    IdleLedgerDropped,
     /// The arbiter crashes at any moment, and each survivor notices at its own time.
-    Crash,
+    ArbiterCrash,
     /// Node 2 considers node 1 the arbiter, while the others use node 0.
     TwoArbiters,
     /// Node 2 has joined, and the arbiter does not know yet.
@@ -38,59 +38,59 @@ struct LeaseModel {
     limit: u64,
     cost: u64,
     /// Requests per node.
-    requests: u64,
+    requests_per_node: u64,
     fault: Fault,
     /// Whether request costs differ, so that the arbiter may not round grants to the cost.
     has_mixed_costs: bool,
     /// Whether the waiting requests also wait for other rows.
-    is_conditional: bool,
+    waits_for_other_rows: bool,
     /// Breaks the rule that grants of an earlier term are void.
     ignores_terms: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Node {
-    account: LeaseAccount,
+    held_lease: HeldWindowLease,
     serials: SerialCounter,
-    reports: u8,
+    sent_report_count: u8,
     arbiter: usize,
     ledger: Ledger,
     /// The node's copy of the G-Counter.
-    counts: [u64; NODES],
-    waiting: u64,
+    hits_by_node: [u64; NODE_COUNT],
+    waiting_request_count: u64,
     requests_received: u64,
 }
 
 impl Node {
     /// Starts a term with the lease that an arbiter without a ledger assumes.
     fn lower_lease(&mut self, me: usize, limit: u64) {
-        let most = size::upper_bound(self.counts[me], limit, NODES as u64);
-        self.account = LeaseAccount::open(self.account.lease().min(most), &mut self.serials);
+        let most = size::upper_bound(self.hits_by_node[me], limit, NODE_COUNT as u64);
+        self.held_lease = HeldWindowLease::open(self.held_lease.ceiling().min(most), &mut self.serials);
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
-    nodes: [Node; NODES],
-    network: BTreeSet<(usize, usize, LeaseMessage)>,
+    nodes: [Node; NODE_COUNT],
+    messages_in_flight: BTreeSet<(usize, usize, LeaseMessage)>,
     /// After a crash: the hits and leases that the next arbiter cannot know about.
-    unknown_hits: Option<u64>,
+    hits_unknown_to_successor: Option<u64>,
     has_dropped_ledger: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 enum Action {
     ClientRequest(usize),
-    Disconnect(usize),
-    Request(usize),
+    DisconnectClient(usize),
+    RequestLease(usize),
     Deliver(usize, usize, LeaseMessage),
     Replicate(usize, usize),
     DropLedger,
-    Crash,
-    Suspect(usize),
+    CrashArbiter,
+    SuspectArbiter(usize),
 }
 
-fn index(node: usize) -> OriginIndex {
+fn origin_index(node: usize) -> OriginIndex {
     OriginIndex(u16::try_from(node).unwrap())
 }
 
@@ -99,53 +99,56 @@ impl LeaseModel {
         Self {
             limit,
             cost,
-            requests,
+            requests_per_node: requests,
             fault,
             has_mixed_costs: false,
-            is_conditional: false,
+            waits_for_other_rows: false,
             ignores_terms: false,
         }
     }
 
     /// The size of the cluster as `node` sees it.
-    fn cluster_size_at(&self, node: usize) -> u64 {
-        NODES as u64 - u64::from(self.fault == Fault::UnknownJoiner && node != 2)
+    fn cluster_size_seen_by(&self, node: usize) -> u64 {
+        NODE_COUNT as u64 - u64::from(self.fault == Fault::UnknownJoiner && node != 2)
     }
 
     fn admission_bound(&self, state: &State) -> u64 {
         self.limit
             + match self.fault {
-                Fault::None | Fault::IdleLedger => 0,
-                Fault::Crash => state.unknown_hits.unwrap_or(0),
+                Fault::None | Fault::IdleLedgerDropped => 0,
+                Fault::ArbiterCrash => state.hits_unknown_to_successor.unwrap_or(0),
                 Fault::TwoArbiters => self.limit,
-                Fault::UnknownJoiner => size::implicit_lease(self.limit, NODES as u64),
+                Fault::UnknownJoiner => size::implicit_lease(self.limit, NODE_COUNT as u64),
             }
     }
 
     fn usage(&self, node: &Node, me: usize) -> LeaseUsage {
-        let count = node.counts[me];
-        let covered = node.waiting.min((node.account.lease() - count) / self.cost) * self.cost;
+        let count = node.hits_by_node[me];
+        let covered = node
+            .waiting_request_count
+            .min((node.held_lease.ceiling() - count) / self.cost)
+            * self.cost;
         let demand = LeaseDemand {
             covered_hits: covered,
-            uncovered_hits: node.waiting * self.cost - covered,
-            next_cost: self.cost,
+            uncovered_hits: node.waiting_request_count * self.cost - covered,
+            first_uncovered_cost: self.cost,
             has_mixed_costs: self.has_mixed_costs,
-            needs_other_rows: self.is_conditional,
+            has_multi_row_waiters: self.waits_for_other_rows,
         };
         LeaseUsage {
             effective_limit: self.limit,
-            count,
+            local_hits: count,
             demand,
         }
     }
 
-    fn report(&self, state: &mut State, from: usize, to: usize, is_request: bool) {
+    fn send_report(&self, state: &mut State, from: usize, to: usize, is_request: bool) {
         let node = &mut state.nodes[from];
         let usage = self.usage(node, from);
-        let report = node.account.report(&usage, is_request, &mut node.serials);
-        node.reports += 1;
+        let report = node.held_lease.next_report(&usage, is_request, &mut node.serials);
+        node.sent_report_count += 1;
         state
-            .network
+            .messages_in_flight
             .insert((from, to, LeaseMessage::LeaseReport(report)));
     }
 
@@ -157,48 +160,50 @@ impl LeaseModel {
             }
             LeaseMessage::LeaseReport(report) => {
                 let sees = |peer: &usize| match self.fault {
-                    Fault::Crash => *peer != 0 || to == 0,
+                    Fault::ArbiterCrash => *peer != 0 || to == 0,
                     Fault::UnknownJoiner => *peer != 2,
                     _ => true,
                 };
-                let reachable: Vec<_> = (0..NODES).filter(sees).map(index).collect();
+                let reachable: Vec<_> = (0..NODE_COUNT).filter(sees).map(origin_index).collect();
                 let cluster = Cluster {
-                    reachable: &reachable,
-                    lagging: &[],
-                    nodes: self.cluster_size_at(to),
-                    timeout: Duration::from_secs(1),
+                    reachable_nodes: &reachable,
+                    lagging_nodes: &[],
+                    node_count: self.cluster_size_seen_by(to),
+                    reply_timeout: Duration::from_secs(1),
                     retry_interval: Duration::from_secs(1),
                 };
-                for (peer, count) in node.counts.into_iter().enumerate() {
-                    node.ledger.merge_count(index(peer), count);
+                for (peer, count) in node.hits_by_node.into_iter().enumerate() {
+                    node.ledger.merge_count(origin_index(peer), count);
                 }
                 node.ledger
-                    .handle_report(index(from), report, cluster.timeout, Duration::ZERO);
+                    .handle_report(origin_index(from), report, cluster.reply_timeout, Duration::ZERO);
                 let mut grants = Vec::new();
-                node.ledger.allocate(cluster, Duration::ZERO, &mut grants);
+                node.ledger.allocate_leases(cluster, Duration::ZERO, &mut grants);
                 let sent = grants
                     .into_iter()
                     .map(|(peer, grant)| (to, usize::from(peer.0), LeaseMessage::Grant(grant)));
-                state.network.extend(sent);
+                state.messages_in_flight.extend(sent);
             }
             LeaseMessage::Grant(mut grant) => {
                 if self.ignores_terms {
-                    let (mut account, mut serials) = (node.account, node.serials);
-                    grant.term = account.report(&self.usage(node, to), false, &mut serials).term;
+                    let (mut account, mut serials) = (node.held_lease, node.serials);
+                    grant.term = account
+                        .next_report(&self.usage(node, to), false, &mut serials)
+                        .term;
                 }
-                node.account.handle_grant(&grant);
+                node.held_lease.handle_grant(&grant);
                 if let GrantStatus::Recall { keep, .. } = grant.status {
                     // Time stands still, so no recall is repeated. Here every recall preempts conditional requests.
                     let usage = self.usage(node, to);
-                    let needed = if self.is_conditional {
-                        usage.count
+                    let needed = if self.waits_for_other_rows {
+                        usage.local_hits
                     } else {
                         usage.covered_count()
                     };
-                    node.account.release(needed + keep, &mut node.serials);
+                    node.held_lease.lower_ceiling(needed + keep, &mut node.serials);
                     let is_request = from == node.arbiter && usage.demand.uncovered_hits > 0;
-                    if node.reports < REPORTS_MAX {
-                        self.report(state, to, from, is_request);
+                    if node.sent_report_count < REPORTS_PER_NODE_MAX {
+                        self.send_report(state, to, from, is_request);
                     }
                 }
             }
@@ -206,10 +211,10 @@ impl LeaseModel {
     }
 
     /// Admits one waiting request if the lease covers it. The replicated counts, which could only deny it, are ignored.
-    fn admit(&self, node: &mut Node, me: usize) {
+    fn admit_waiting_request(&self, node: &mut Node, me: usize) {
         if self.usage(node, me).demand.covered_hits > 0 {
-            node.waiting -= 1;
-            node.counts[me] += self.cost;
+            node.waiting_request_count -= 1;
+            node.hits_by_node[me] += self.cost;
         }
     }
 
@@ -217,25 +222,25 @@ impl LeaseModel {
     fn hits_unknown_to_successor(&self, state: &State) -> u64 {
         let granted = |peer: usize| {
             let grants = state
-                .network
+                .messages_in_flight
                 .iter()
                 .filter_map(move |(_, to, message)| match message {
-                    LeaseMessage::Grant(grant) if *to == peer => Some(grant.lease),
+                    LeaseMessage::Grant(grant) if *to == peer => Some(grant.lease_ceiling),
                     _ => None,
                 });
-            grants.fold(state.nodes[peer].account.lease(), u64::max)
+            grants.fold(state.nodes[peer].held_lease.ceiling(), u64::max)
         };
-        let known = state.nodes[1].counts;
-        let assumed = |peer: usize| size::upper_bound(known[peer], self.limit, NODES as u64);
-        let of_survivors: u64 = (1..NODES)
+        let known = state.nodes[1].hits_by_node;
+        let assumed = |peer: usize| size::upper_bound(known[peer], self.limit, NODE_COUNT as u64);
+        let of_survivors: u64 = (1..NODE_COUNT)
             .map(|peer| granted(peer).saturating_sub(assumed(peer)))
             .sum();
-        of_survivors + state.nodes[0].counts[0] - known[0]
+        of_survivors + state.nodes[0].hits_by_node[0] - known[0]
     }
 }
 
 /// The most reports per node, which bounds the state space.
-const REPORTS_MAX: u8 = 5;
+const REPORTS_PER_NODE_MAX: u8 = 5;
 
 impl Model for LeaseModel {
     type State = State;
@@ -245,62 +250,70 @@ impl Model for LeaseModel {
         let node = |me| {
             let mut serials = SerialCounter::default();
             Node {
-                account: LeaseAccount::open(
-                    size::implicit_lease(self.limit, self.cluster_size_at(me)),
+                held_lease: HeldWindowLease::open(
+                    size::implicit_lease(self.limit, self.cluster_size_seen_by(me)),
                     &mut serials,
                 ),
                 serials,
-                reports: 0,
+                sent_report_count: 0,
                 arbiter: usize::from(self.fault == Fault::TwoArbiters && me == 2),
                 ledger: Ledger::default(),
-                counts: [0; NODES],
-                waiting: 0,
+                hits_by_node: [0; NODE_COUNT],
+                waiting_request_count: 0,
                 requests_received: 0,
             }
         };
         vec![State {
             nodes: std::array::from_fn(node),
-            network: BTreeSet::new(),
-            unknown_hits: None,
+            messages_in_flight: BTreeSet::new(),
+            hits_unknown_to_successor: None,
             has_dropped_ledger: false,
         }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        let first_live = usize::from(state.unknown_hits.is_some());
+        let first_live = usize::from(state.hits_unknown_to_successor.is_some());
         for (me, node) in state.nodes.iter().enumerate().skip(first_live) {
             let is_heard = self.fault != Fault::UnknownJoiner || me != 2;
             let offers = [
-                (node.requests_received < self.requests, Action::ClientRequest(me)),
-                (node.waiting > 0, Action::Disconnect(me)),
                 (
-                    node.reports < REPORTS_MAX && node.requests_received > 0 && is_heard,
-                    Action::Request(me),
+                    node.requests_received < self.requests_per_node,
+                    Action::ClientRequest(me),
                 ),
-                (first_live == 1 && node.arbiter == 0, Action::Suspect(me)),
+                (node.waiting_request_count > 0, Action::DisconnectClient(me)),
+                (
+                    node.sent_report_count < REPORTS_PER_NODE_MAX && node.requests_received > 0 && is_heard,
+                    Action::RequestLease(me),
+                ),
+                (first_live == 1 && node.arbiter == 0, Action::SuspectArbiter(me)),
             ];
             actions.extend(
                 offers
                     .into_iter()
                     .filter_map(|(is_enabled, action)| is_enabled.then_some(action)),
             );
-            let is_stale =
-                |from: &usize| *from >= first_live && node.counts[*from] < state.nodes[*from].counts[*from];
+            let is_stale = |from: &usize| {
+                *from >= first_live && node.hits_by_node[*from] < state.nodes[*from].hits_by_node[*from]
+            };
             actions.extend(
-                (0..NODES)
+                (0..NODE_COUNT)
                     .filter(is_stale)
                     .map(|from| Action::Replicate(from, me)),
             );
         }
-        let deliverable = state.network.iter().filter(|(_, to, _)| *to >= first_live);
+        let deliverable = state
+            .messages_in_flight
+            .iter()
+            .filter(|(_, to, _)| *to >= first_live);
         actions.extend(deliverable.map(|(from, to, message)| Action::Deliver(*from, *to, *message)));
         match self.fault {
-            Fault::IdleLedger
-                if !state.has_dropped_ledger && state.nodes.iter().all(|node| node.waiting == 0) =>
+            Fault::IdleLedgerDropped
+                if !state.has_dropped_ledger
+                    && state.nodes.iter().all(|node| node.waiting_request_count == 0) =>
             {
                 actions.push(Action::DropLedger);
             }
-            Fault::Crash if first_live == 0 => actions.push(Action::Crash),
+            Fault::ArbiterCrash if first_live == 0 => actions.push(Action::CrashArbiter),
             _ => {}
         }
     }
@@ -310,35 +323,41 @@ impl Model for LeaseModel {
         match action {
             Action::ClientRequest(me) => {
                 let node = &mut state.nodes[me];
-                (node.requests_received, node.waiting) = (node.requests_received + 1, node.waiting + 1);
-                self.admit(node, me);
+                (node.requests_received, node.waiting_request_count) =
+                    (node.requests_received + 1, node.waiting_request_count + 1);
+                self.admit_waiting_request(node, me);
             }
-            Action::Disconnect(me) => state.nodes[me].waiting -= 1,
-            Action::Request(me) => {
+            Action::DisconnectClient(me) => state.nodes[me].waiting_request_count -= 1,
+            Action::RequestLease(me) => {
                 let node = &mut state.nodes[me];
-                self.admit(node, me);
+                self.admit_waiting_request(node, me);
                 let usage = self.usage(node, me);
-                if usage.demand.uncovered_hits > 0 && !node.account.has_request() {
-                    node.account.release(usage.covered_count(), &mut node.serials);
+                if usage.demand.uncovered_hits > 0 && !node.held_lease.has_pending_request() {
+                    node.held_lease
+                        .lower_ceiling(usage.covered_count(), &mut node.serials);
                 }
                 let arbiter = node.arbiter;
-                self.report(&mut state, me, arbiter, true);
+                self.send_report(&mut state, me, arbiter, true);
             }
             Action::Deliver(from, to, message) => {
                 self.deliver(&mut state, from, to, message);
-                self.admit(&mut state.nodes[to], to);
+                self.admit_waiting_request(&mut state.nodes[to], to);
             }
-            Action::Replicate(from, to) => state.nodes[to].counts[from] = state.nodes[from].counts[from],
+            Action::Replicate(from, to) => {
+                state.nodes[to].hits_by_node[from] = state.nodes[from].hits_by_node[from];
+            }
             Action::DropLedger => {
                 (state.has_dropped_ledger, state.nodes[0].ledger) = (true, Ledger::default());
-                state.network.clear();
-                for me in 0..NODES {
-                    state.nodes[0].counts[me] = state.nodes[me].counts[me];
+                state.messages_in_flight.clear();
+                for me in 0..NODE_COUNT {
+                    state.nodes[0].hits_by_node[me] = state.nodes[me].hits_by_node[me];
                     state.nodes[me].lower_lease(me, self.limit);
                 }
             }
-            Action::Crash => state.unknown_hits = Some(self.hits_unknown_to_successor(&state)),
-            Action::Suspect(me) => {
+            Action::CrashArbiter => {
+                state.hits_unknown_to_successor = Some(self.hits_unknown_to_successor(&state));
+            }
+            Action::SuspectArbiter(me) => {
                 let node = &mut state.nodes[me];
                 node.arbiter = 1;
                 node.lower_lease(me, self.limit);
@@ -349,13 +368,13 @@ impl Model for LeaseModel {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(BOUND_INVARIANT, |model: &Self, state: &State| {
-                let is_crashed = |me| me == 0 && state.unknown_hits.is_some();
+            Property::always(ADMISSION_BOUND_INVARIANT, |model: &Self, state: &State| {
+                let is_crashed = |me| me == 0 && state.hits_unknown_to_successor.is_some();
                 let most = |(me, node): (usize, &Node)| {
                     if is_crashed(me) {
-                        node.counts[me]
+                        node.hits_by_node[me]
                     } else {
-                        node.account.lease()
+                        node.held_lease.ceiling()
                     }
                 };
                 state.nodes.iter().enumerate().map(most).sum::<u64>() <= model.admission_bound(state)
@@ -365,7 +384,7 @@ impl Model for LeaseModel {
                     .nodes
                     .iter()
                     .enumerate()
-                    .map(|(me, node)| node.counts[me])
+                    .map(|(me, node)| node.hits_by_node[me])
                     .sum();
                 admitted + model.cost > model.limit
             }),
@@ -375,15 +394,15 @@ impl Model for LeaseModel {
 
 #[test]
 fn one_arbiter_never_leases_more_than_the_limit() {
-    assert_holds("below the node count", &LeaseModel::new(2, 1, 2, Fault::None));
-    assert_holds("implicit leases", &LeaseModel::new(4, 1, 3, Fault::None));
+    assert_properties_hold("below the node count", &LeaseModel::new(2, 1, 2, Fault::None));
+    assert_properties_hold("implicit leases", &LeaseModel::new(4, 1, 3, Fault::None));
     let costs = LeaseModel::new(6, 3, 2, Fault::None);
-    assert_holds("costs", &costs);
-    assert_holds(
+    assert_properties_hold("costs", &costs);
+    assert_properties_hold(
         "mixed costs and several rows",
         &LeaseModel {
             has_mixed_costs: true,
-            is_conditional: true,
+            waits_for_other_rows: true,
             ..costs
         },
     );
@@ -391,26 +410,29 @@ fn one_arbiter_never_leases_more_than_the_limit() {
 
 #[test]
 fn an_arbiter_can_forget_an_idle_ledger() {
-    assert_holds("idle ledger", &LeaseModel::new(12, 2, 4, Fault::IdleLedger));
+    assert_properties_hold(
+        "idle ledger",
+        &LeaseModel::new(12, 2, 4, Fault::IdleLedgerDropped),
+    );
 }
 
 #[test]
 fn a_crash_of_the_arbiter_adds_only_the_hits_that_its_successor_cannot_know() {
-    assert_holds("crash", &LeaseModel::new(2, 1, 2, Fault::Crash));
-    assert_holds(
+    assert_properties_hold("crash", &LeaseModel::new(2, 1, 2, Fault::ArbiterCrash));
+    assert_properties_hold(
         "crash with spare leases",
-        &LeaseModel::new(12, 2, 4, Fault::Crash),
+        &LeaseModel::new(12, 2, 4, Fault::ArbiterCrash),
     );
 }
 
 #[test]
 fn two_arbiters_lease_at_most_twice_the_limit() {
-    assert_holds("two arbiters", &LeaseModel::new(2, 1, 2, Fault::TwoArbiters));
+    assert_properties_hold("two arbiters", &LeaseModel::new(2, 1, 2, Fault::TwoArbiters));
 }
 
 #[test]
 fn a_node_that_the_arbiter_does_not_know_adds_at_most_its_implicit_lease() {
-    assert_holds("unknown joiner", &LeaseModel::new(6, 1, 4, Fault::UnknownJoiner));
+    assert_properties_hold("unknown joiner", &LeaseModel::new(6, 1, 4, Fault::UnknownJoiner));
 }
 
 #[test]
@@ -419,5 +441,5 @@ fn the_limit_is_exceeded_if_grants_of_an_earlier_term_are_accepted() {
         ignores_terms: true,
         ..LeaseModel::new(1, 1, 1, Fault::None)
     };
-    assert_violates("without terms", BOUND_INVARIANT, broken);
+    assert_violates("without terms", ADMISSION_BOUND_INVARIANT, broken);
 }

@@ -7,7 +7,7 @@
 pub struct LeaseScope(u64);
 
 const RANK_SHIFT: u32 = 16;
-const FIELD_MASK: u64 = 0xffff;
+const SCOPE_FIELD_MASK: u64 = 0xffff;
 
 impl LeaseScope {
     /// The scope in which leases do not apply: decisions use only the replicated counts.
@@ -32,25 +32,25 @@ impl LeaseScope {
     /// Returns whether leases do not apply.
     #[must_use]
     pub fn is_free(self) -> bool {
-        self.nodes() == 0
+        self.node_count() == 0
     }
 
     /// Returns the number of nodes, or zero if leases do not apply.
     #[inline]
-    pub(crate) fn nodes(self) -> u64 {
-        self.0 & FIELD_MASK
+    pub(crate) fn node_count(self) -> u64 {
+        self.0 & SCOPE_FIELD_MASK
     }
 
     /// Returns this node's zero-based position among the nodes.
     #[inline]
     fn rank(self) -> u64 {
-        self.0 >> RANK_SHIFT & FIELD_MASK
+        self.0 >> RANK_SHIFT & SCOPE_FIELD_MASK
     }
 
     /// Returns this node's part of `remaining` hits, if they are divided equally and the remainder goes to the lowest ranks.
     #[must_use]
     pub fn part(self, remaining: u64) -> u64 {
-        match self.nodes() {
+        match self.node_count() {
             0 => remaining,
             nodes => remaining.saturating_sub(self.rank()).div_ceil(nodes),
         }

@@ -62,8 +62,8 @@ pub(crate) fn upper_bound(count: u64, room: u64, nodes: u64) -> u64 {
 }
 
 /// Returns the hits to lease in advance to a node that accounts for `count` of `total` hits.
-pub(crate) fn spare_hits(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
-    (upper_bound(count, room, nodes) - count).min(expected_use(count, total, room, nodes) / 2)
+pub(crate) fn hits_to_lease_ahead(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
+    (upper_bound(count, room, nodes) - count).min(expected_remaining_hits(count, total, room, nodes) / 2)
 }
 
 /// Returns whether a node should renew its lease in the background, so that no request has to wait for it.
@@ -72,12 +72,12 @@ pub(crate) fn needs_renewal(count: u64, ceiling: u64, total: u64, room: u64, nod
     if count < 2 || room < nodes || unused > count {
         return false;
     }
-    let threshold = expected_use(count, total, room, nodes) / 4;
+    let threshold = expected_remaining_hits(count, total, room, nodes) / 4;
     threshold > 0 && unused <= threshold
 }
 
 /// Returns the part of the remaining room that a node would use if traffic stayed as it was, and at least an equal part.
-fn expected_use(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
+fn expected_remaining_hits(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
     let remaining = room.saturating_sub(total);
     let by_traffic = u128::from(remaining) * u128::from(count) / u128::from(total.max(count).max(1));
     u64::try_from(by_traffic)
@@ -125,7 +125,7 @@ mod tests {
             count in 0..2_000_u64, peers in 0..2_000_u64, room in 0..5_000_u64, nodes in 2..40_u64,
         ) {
             let total = count + peers;
-            let renewed = count + spare_hits(count, total, room, nodes);
+            let renewed = count + hits_to_lease_ahead(count, total, room, nodes);
             prop_assert!(renewed <= upper_bound(count, room, nodes));
             prop_assert!(!needs_renewal(count, renewed, total, room, nodes));
         }

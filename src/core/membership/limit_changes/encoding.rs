@@ -1,17 +1,17 @@
 //! The JSON text in which a node publishes its limit changes.
 
 use serde::{Deserialize, Serialize};
-use weir_rules::{UnixMillis, WindowLimit, Windows};
+use weir_rules::{UnixMillis, WindowLimit, WindowLimits};
 
-use crate::membership::limit_changes::{CHANGES_MAX, LimitChange, LimitChanges, NAME_BYTES_MAX};
+use crate::membership::limit_changes::{CHANGES_MAX, LimitChange, LimitChanges, RULE_NAME_BYTES_MAX};
 use crate::membership::mode::ModeVersion;
 use crate::replica::NodeId;
 
 /// The longest published text that is parsed: twice the size that the bounds on changes and names allow.
-pub(super) const TEXT_BYTES_MAX: usize = 32 << 10;
+pub(super) const ENCODED_CHANGES_BYTES_MAX: usize = 32 << 10;
 
 /// The most windows of a rule, the same bound as in the configuration.
-const WINDOWS_MAX: usize = 12;
+const WINDOWS_PER_RULE_MAX: usize = 12;
 
 /// The JSON form of one change. Unknown fields from later versions are ignored.
 #[derive(Serialize, Deserialize)]
@@ -50,7 +50,7 @@ impl LimitChanges {
     /// # Errors
     /// The text is too long, or is not a JSON array.
     pub fn from_text(text: &str) -> Result<Self, String> {
-        if text.len() > TEXT_BYTES_MAX {
+        if text.len() > ENCODED_CHANGES_BYTES_MAX {
             return Err(format!(
                 "runtime changes of {} bytes exceed the maximum size",
                 text.len()
@@ -66,15 +66,15 @@ impl LimitChanges {
 
 impl EncodedChange {
     fn decode(self) -> Option<(String, LimitChange)> {
-        let read = |texts: Vec<String>| -> Option<Windows> {
-            let is_valid = (1..=WINDOWS_MAX).contains(&texts.len());
+        let read = |texts: Vec<String>| -> Option<WindowLimits> {
+            let is_valid = (1..=WINDOWS_PER_RULE_MAX).contains(&texts.len());
             is_valid.then(|| texts.iter().map(|text| text.parse().ok()).collect())?
         };
         let windows = match self.windows {
             Some(texts) => Some(read(texts)?),
             None => None,
         };
-        let is_in_range = self.rule.len() <= NAME_BYTES_MAX && self.version <= ModeVersion::VERSION_MAX;
+        let is_in_range = self.rule.len() <= RULE_NAME_BYTES_MAX && self.version <= ModeVersion::VERSION_MAX;
         let change = LimitChange {
             version: self.version,
             windows,

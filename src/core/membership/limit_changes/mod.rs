@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use thiserror::Error;
-use weir_rules::{UnixMillis, Windows};
+use weir_rules::{UnixMillis, WindowLimits};
 
 use super::mode::ModeVersion;
 use crate::decide::rules::amendment::Amendment;
@@ -20,10 +20,10 @@ use crate::replica::NodeId;
 /// node. Permanent limits belong in the configuration.
 pub(super) const CHANGES_MAX: usize = 32;
 /// The longest name of a rule that can be overridden, in bytes.
-pub(super) const NAME_BYTES_MAX: usize = 256;
+pub(super) const RULE_NAME_BYTES_MAX: usize = 256;
 
 /// The age beyond which nodes up to 0.4.0 do not adopt the removal of an override.
-const REMOVAL_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
+const OVERRIDE_REMOVAL_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
 /// A version is the time of the operator's command in milliseconds, followed by three digits that count the changes. All
 /// releases prefer the higher version. An expiry only increments it, so it replaces its own change and no later one.
 const CHANGE_COUNT_MODULUS: u64 = 1_000;
@@ -34,7 +34,7 @@ pub struct LimitChange {
     /// Orders the changes of the rule by the time at which they were made; the highest wins.
     pub version: u64,
     /// The new limits of the rule; `None` restores the configured ones.
-    pub windows: Option<Windows>,
+    pub windows: Option<WindowLimits>,
     /// The time at which some node first saw that all live nodes know the change. If bounded mode is involved, the change
     /// applies to windows that start after this time; while it is `None`, the lower of the old and new limits applies.
     pub from: Option<UnixMillis>,
@@ -61,7 +61,7 @@ pub enum ChangeError {
     TooMany,
     /// The rule name is too long to be published with the change.
     #[error(
-        "a runtime change needs a rule name of at most {NAME_BYTES_MAX} bytes; change the rule in the \
+        "a runtime change needs a rule name of at most {RULE_NAME_BYTES_MAX} bytes; change the rule in the \
          configuration instead"
     )]
     LongName,
@@ -71,7 +71,7 @@ impl LimitChange {
     /// Returns how often the rule has been changed, modulo 1,000.
     #[doc(hidden)]
     #[must_use]
-    pub fn count(&self) -> u64 {
+    pub fn change_count(&self) -> u64 {
         self.version % CHANGE_COUNT_MODULUS
     }
 
@@ -97,9 +97,9 @@ impl LimitChange {
         is_earlier
     }
 
-    /// Returns whether this is a removal that is older than [`REMOVAL_TTL`].
+    /// Returns whether this is a removal that is older than [`OVERRIDE_REMOVAL_TTL`].
     fn is_old_removal(&self, now: UnixMillis) -> bool {
-        self.windows.is_none() && self.at.plus(REMOVAL_TTL) < now
+        self.windows.is_none() && self.at.plus(OVERRIDE_REMOVAL_TTL) < now
     }
 }
 
@@ -123,7 +123,7 @@ impl LimitChanges {
     pub fn set(
         &mut self,
         rule: &str,
-        windows: Option<Windows>,
+        windows: Option<WindowLimits>,
         now: UnixMillis,
         by: &NodeId,
     ) -> Result<(), ChangeError> {
@@ -137,12 +137,12 @@ impl LimitChanges {
     pub fn set_until(
         &mut self,
         rule: &str,
-        windows: Option<Windows>,
+        windows: Option<WindowLimits>,
         until: Option<UnixMillis>,
         now: UnixMillis,
         by: &NodeId,
     ) -> Result<(), ChangeError> {
-        if rule.len() > NAME_BYTES_MAX {
+        if rule.len() > RULE_NAME_BYTES_MAX {
             return Err(ChangeError::LongName);
         }
         let known = self.0.get(rule);
@@ -151,7 +151,7 @@ impl LimitChanges {
         let millis = known
             .map_or(0, |known| known.version / CHANGE_COUNT_MODULUS + 1)
             .max(now.0);
-        let count = known.map_or(0, LimitChange::count) + u64::from(repeated.is_none());
+        let count = known.map_or(0, LimitChange::change_count) + u64::from(repeated.is_none());
         let change = LimitChange {
             version: millis
                 .saturating_mul(CHANGE_COUNT_MODULUS)

@@ -1,20 +1,20 @@
 use proptest::prelude::*;
-use weir_rules::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
+use weir_rules::{GossipSendThresholds, Hits, KeyHash, Rule, SyncMode};
 
-use super::encoding::TEXT_BYTES_MAX;
+use super::encoding::ENCODED_CHANGES_BYTES_MAX;
 use super::*;
 use crate::decide::{Charge, Limiter};
 
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 
-fn windows(text: &str) -> Option<Windows> {
+fn parse_windows(text: &str) -> Option<WindowLimits> {
     Some(text.split(' ').map(|text| text.parse().unwrap()).collect())
 }
 
-fn set(changes: &mut LimitChanges, rule: &str, text: Option<&str>, at: u64, by: &str) {
+fn set_rule_limits(changes: &mut LimitChanges, rule: &str, text: Option<&str>, at: u64, by: &str) {
     let outcome = changes.set(
         rule,
-        text.and_then(windows),
+        text.and_then(parse_windows),
         UnixMillis(NOW.0 + at),
         &by.parse().unwrap(),
     );
@@ -27,7 +27,9 @@ fn a_change_for_a_time_is_taken_back_alike_by_all_who_know_its_end() {
     let mut changes = LimitChanges::default();
     let mut set = |hits: &str, until| {
         let by = "n1".parse().unwrap();
-        changes.set_until("a", windows(hits), until, NOW, &by).unwrap();
+        changes
+            .set_until("a", parse_windows(hits), until, NOW, &by)
+            .unwrap();
     };
     set("5/minute", None);
     set("5/minute", Some(until));
@@ -37,7 +39,7 @@ fn a_change_for_a_time_is_taken_back_alike_by_all_who_know_its_end() {
     assert!(peer.end(until) && changes.end(UnixMillis(until.0 + 99)));
     assert_eq!(peer, changes);
     let ended = changes.get("a").unwrap();
-    assert_eq!((ended.count(), &ended.windows), (3, &None));
+    assert_eq!((ended.change_count(), &ended.windows), (3, &None));
     assert!(!changes.end(UnixMillis(u64::MAX)), "once");
 }
 
@@ -45,17 +47,22 @@ fn a_change_for_a_time_is_taken_back_alike_by_all_who_know_its_end() {
 fn a_change_reads_back_from_what_is_published_and_nonsense_is_left_out() {
     let mut changes = LimitChanges::default();
     assert_eq!(changes.to_text(), "[]");
-    set(&mut changes, "a", Some("5/minute 100/1m30s"), 0, "n1");
-    set(&mut changes, "b", Some("5/day"), 1, "n2");
-    set(&mut changes, "b", None, 2, "n2");
+    set_rule_limits(&mut changes, "a", Some("5/minute 100/1m30s"), 0, "n1");
+    set_rule_limits(&mut changes, "b", Some("5/day"), 1, "n2");
+    set_rule_limits(&mut changes, "b", None, 2, "n2");
     let text = changes.to_text();
     assert_eq!(LimitChanges::from_text(&text).unwrap(), changes);
     let later = text.replacen("5/minute", "5/fortnight", 1);
     let read = LimitChanges::from_text(&later).unwrap();
-    assert!(read.get("a").is_none() && read.get("b").unwrap().count() == 2);
+    assert!(read.get("a").is_none() && read.get("b").unwrap().change_count() == 2);
     let more = text.replacen('{', "{\"more\":[1],", 1);
     assert_eq!(LimitChanges::from_text(&more).unwrap(), changes);
-    for nonsense in ["", "{}", "[", &format!("[{}]", " ".repeat(TEXT_BYTES_MAX))] {
+    for nonsense in [
+        "",
+        "{}",
+        "[",
+        &format!("[{}]", " ".repeat(ENCODED_CHANGES_BYTES_MAX)),
+    ] {
         LimitChanges::from_text(nonsense).unwrap_err();
     }
     assert_eq!(
@@ -67,10 +74,10 @@ fn a_change_reads_back_from_what_is_published_and_nonsense_is_left_out() {
 #[test]
 fn a_repeated_command_changes_only_the_version() {
     let mut changes = LimitChanges::default();
-    set(&mut changes, "a", Some("5/minute"), 0, "n1");
+    set_rule_limits(&mut changes, "a", Some("5/minute"), 0, "n1");
     changes.agree(std::iter::empty(), NOW);
     let before = changes.get("a").unwrap().clone();
-    set(&mut changes, "a", Some("5/minute"), 9_000, "n2");
+    set_rule_limits(&mut changes, "a", Some("5/minute"), 9_000, "n2");
     let version = before.version + 9_000 * CHANGE_COUNT_MODULUS;
     assert_eq!(changes.get("a"), Some(&LimitChange { version, ..before }));
 }
@@ -83,9 +90,9 @@ fn a_change_outranks_those_of_released_nodes_and_of_a_clock_that_is_ahead() {
         LimitChanges::from_text(released).unwrap(),
         LimitChanges::default(),
     );
-    set(&mut ahead, "a", Some("8/day"), 60_000, "n1");
+    set_rule_limits(&mut ahead, "a", Some("8/day"), 60_000, "n1");
     let mut changes = ahead.clone();
-    set(&mut changes, "a", Some("5/day"), 1, "n2");
+    set_rule_limits(&mut changes, "a", Some("5/day"), 1, "n2");
     assert!(!changes.merge(&old, NOW) && !changes.merge(&ahead, NOW) && ahead.merge(&changes, NOW));
 }
 
@@ -93,28 +100,28 @@ fn a_change_outranks_those_of_released_nodes_and_of_a_clock_that_is_ahead() {
 fn rules_are_changed_up_to_the_bound_and_what_was_taken_back_makes_room() {
     let mut changes = LimitChanges::default();
     for rule in 0..CHANGES_MAX {
-        set(&mut changes, &format!("r{rule}"), Some("5/minute"), 0, "n1");
+        set_rule_limits(&mut changes, &format!("r{rule}"), Some("5/minute"), 0, "n1");
     }
     let one_more =
-        |changes: &mut LimitChanges| changes.set("more", windows("1/day"), NOW, &"n1".parse().unwrap());
+        |changes: &mut LimitChanges| changes.set("more", parse_windows("1/day"), NOW, &"n1".parse().unwrap());
     assert_eq!(one_more(&mut changes), Err(ChangeError::TooMany));
-    set(&mut changes, "r0", None, 5, "n1");
+    set_rule_limits(&mut changes, "r0", None, 5, "n1");
     one_more(&mut changes).unwrap();
     assert!(changes.get("r0").is_none());
-    let long = "x".repeat(NAME_BYTES_MAX + 1);
-    let outcome = changes.set(&long, windows("1/day"), NOW, &"n1".parse().unwrap());
+    let long = "x".repeat(RULE_NAME_BYTES_MAX + 1);
+    let outcome = changes.set(&long, parse_windows("1/day"), NOW, &"n1".parse().unwrap());
     assert_eq!(outcome, Err(ChangeError::LongName));
     // All of them fit into what is read, with the longest names.
-    let entry = changes.to_text().len() / CHANGES_MAX + NAME_BYTES_MAX;
-    assert!(entry * CHANGES_MAX < TEXT_BYTES_MAX);
+    let entry = changes.to_text().len() / CHANGES_MAX + RULE_NAME_BYTES_MAX;
+    assert!(entry * CHANGES_MAX < ENCODED_CHANGES_BYTES_MAX);
 }
 
 #[test]
 fn an_old_snapshot_does_not_undo_a_removal_on_a_node_that_joined_weeks_later() {
-    let (mut told, later) = (LimitChanges::default(), NOW.plus(REMOVAL_TTL * 2));
-    set(&mut told, "a", Some("5/minute"), 0, "n1");
+    let (mut told, later) = (LimitChanges::default(), NOW.plus(OVERRIDE_REMOVAL_TTL * 2));
+    set_rule_limits(&mut told, "a", Some("5/minute"), 0, "n1");
     let snapshot = told.clone();
-    set(&mut told, "a", None, 1, "n1");
+    set_rule_limits(&mut told, "a", None, 1, "n1");
     let mut fresh = LimitChanges::default();
     assert!(fresh.merge(&told, later) && !fresh.merge(&snapshot, later));
 }
@@ -125,9 +132,9 @@ fn after_a_year_of_overrides_a_new_node_can_change_any_rule_and_no_removal_is_un
     let (mut old, mut snapshots) = (LimitChanges::default(), Vec::new());
     for day in 0..365 {
         let rule = format!("r{}", day % 50);
-        set(&mut old, &rule, Some("5/minute"), day * DAY, "old");
+        set_rule_limits(&mut old, &rule, Some("5/minute"), day * DAY, "old");
         snapshots.push(old.clone());
-        set(&mut old, &rule, None, day * DAY + 1, "old");
+        set_rule_limits(&mut old, &rule, None, day * DAY + 1, "old");
     }
     let now = UnixMillis(NOW.0 + 365 * DAY);
     for snapshot in &snapshots[365 - CHANGES_MAX..] {
@@ -137,11 +144,15 @@ fn after_a_year_of_overrides_a_new_node_can_change_any_rule_and_no_removal_is_un
     for rule in (0..50).map(|rule| format!("r{rule}")) {
         let (mut old, mut new) = (old.clone(), LimitChanges::default());
         new.merge(&old, now);
-        set(&mut new, &rule, Some("9/minute"), 365 * DAY, "new");
+        set_rule_limits(&mut new, &rule, Some("9/minute"), 365 * DAY, "new");
         old.merge(&new, now);
         new.merge(&old, now);
         for node in [old, new] {
-            assert_eq!(node.get(&rule).unwrap().windows, windows("9/minute"), "{rule}");
+            assert_eq!(
+                node.get(&rule).unwrap().windows,
+                parse_windows("9/minute"),
+                "{rule}"
+            );
             assert!(node.iter().count() <= CHANGES_MAX);
         }
     }
@@ -153,29 +164,34 @@ struct Node {
     changes: LimitChanges,
     peer_changes: Vec<LimitChanges>,
     /// The time at which the node first learned of the change.
-    informed_at: Option<UnixMillis>,
+    learned_of_change_at: Option<UnixMillis>,
 }
 
 impl Node {
     fn new(limit: u64, nodes: usize) -> Self {
-        let rule = Rule::new("a", windows(&format!("{limit}/second")).unwrap());
+        let rule = Rule::new("a", parse_windows(&format!("{limit}/second")).unwrap());
         Self {
-            limiter: Limiter::new(vec![rule], SyncMode::Bounded, SendThresholds::default(), 1024),
+            limiter: Limiter::new(
+                vec![rule],
+                SyncMode::Bounded,
+                GossipSendThresholds::default(),
+                1024,
+            ),
             changes: LimitChanges::default(),
             peer_changes: vec![LimitChanges::default(); nodes - 1],
-            informed_at: None,
+            learned_of_change_at: None,
         }
     }
 
-    fn adopt(&mut self, now: UnixMillis) {
+    fn apply_limit_changes(&mut self, now: UnixMillis) {
         self.changes.agree(self.peer_changes.iter().map(Some), now);
         self.limiter.amend(self.changes.amendments(now));
-        if self.informed_at.is_none() && self.changes.get("a").is_some() {
-            self.informed_at = Some(now);
+        if self.learned_of_change_at.is_none() && self.changes.get("a").is_some() {
+            self.learned_of_change_at = Some(now);
         }
     }
 
-    fn limit(&self, now: UnixMillis) -> u64 {
+    fn effective_limit(&self, now: UnixMillis) -> u64 {
         let charge = Charge {
             rule: 0,
             key: KeyHash(7),
@@ -197,8 +213,8 @@ proptest! {
         let (old, new) = limits;
         let mut cluster: Vec<_> = (0..nodes).map(|_| Node::new(old, nodes)).collect();
         let mut now = NOW;
-        set(&mut cluster[0].changes, "a", Some(&format!("{new}/second")), 0, "n0");
-        cluster[0].adopt(now);
+        set_rule_limits(&mut cluster[0].changes, "a", Some(&format!("{new}/second")), 0, "n0");
+        cluster[0].apply_limit_changes(now);
         // At last, everybody hears everybody twice, and a window begins.
         let everybody = || (0..nodes).flat_map(|node| (0..nodes - 1).map(move |other| (node, other, 1)));
         let last = everybody().chain(everybody()).chain([(0, 0, 1_000)]);
@@ -212,12 +228,12 @@ proptest! {
                 cluster[node].changes.merge(&told, now);
                 cluster[node].peer_changes[other] = told;
             }
-            cluster[node].adopt(now);
+            cluster[node].apply_limit_changes(now);
             let start = UnixMillis(now.0 / 1_000 * 1_000);
-            let knew = |node: &Node| node.informed_at.is_some_and(|informed| informed < start);
+            let knew = |node: &Node| node.learned_of_change_at.is_some_and(|informed| informed < start);
             let all_knew = cluster.iter().all(knew);
             for node in &cluster {
-                let limit = node.limit(now);
+                let limit = node.effective_limit(now);
                 if new < old {
                     prop_assert_eq!(limit, if knew(node) { new } else { old });
                 } else {
@@ -225,7 +241,7 @@ proptest! {
                 }
             }
         }
-        prop_assert!(cluster.iter().all(|node| node.limit(now) == new));
+        prop_assert!(cluster.iter().all(|node| node.effective_limit(now) == new));
     }
 
     /// Nodes hear of each other at random times, as with partitions and old snapshots, and each ends the changes that it knows.
@@ -239,7 +255,7 @@ proptest! {
             let told = nodes[heard].clone();
             nodes[node].merge(&told, now);
             nodes[node].end(now);
-            let windows = (limit > 0).then(|| windows(&format!("{limit}/minute")).unwrap());
+            let windows = (limit > 0).then(|| parse_windows(&format!("{limit}/minute")).unwrap());
             latest = (windows, lasts.filter(|_| limit > 0).map(|lasts| UnixMillis(now.0 + lasts * 1_000)));
             let by = format!("n{node}").parse().unwrap();
             nodes[node].set_until("a", latest.0.clone(), latest.1, now, &by).unwrap();
@@ -264,7 +280,7 @@ proptest! {
         let mut nodes = vec![LimitChanges::default(); 3];
         for (node, rule, limit, at) in writes {
             let text = (limit > 0).then(|| format!("{limit}/minute"));
-            let windows = text.as_deref().and_then(windows);
+            let windows = text.as_deref().and_then(parse_windows);
             let by = format!("n{node}").parse().unwrap();
             let _ = nodes[node].set(&format!("r{rule}"), windows, UnixMillis(NOW.0 + at), &by);
         }
@@ -283,7 +299,7 @@ proptest! {
         prop_assert!(nodes[0] == nodes[1] && nodes[1] == nodes[2]);
         prop_assert!(nodes[0].iter().count() <= CHANGES_MAX);
         let before = nodes[0].get("r0").map_or(0, |change| change.version);
-        nodes[1].set("r0", windows("99/day"), NOW, &"n1".parse().unwrap()).ok();
+        nodes[1].set("r0", parse_windows("99/day"), NOW, &"n1".parse().unwrap()).ok();
         if let Some(change) = nodes[1].get("r0").filter(|change| change.version > before) {
             let last = change.clone();
             hear(&mut nodes, 2, 1);

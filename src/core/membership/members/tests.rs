@@ -5,19 +5,19 @@ use weir_rules::{SyncMode, UnixMillis};
 use super::*;
 use crate::replica::Generation;
 
-fn replica(node: &str, generation: u64) -> ReplicaId {
+fn replica_id(node: &str, generation: u64) -> ReplicaId {
     ReplicaId {
         node: node.parse().unwrap(),
         generation: Generation(generation),
     }
 }
 
-fn report(node: &str, generation: u64, live: bool) -> MemberReport {
+fn member_report(node: &str, generation: u64, live: bool) -> MemberReport {
     MemberReport {
-        replica: replica(node, generation),
+        replica: replica_id(node, generation),
         address: SocketAddr::from(([127, 0, 0, 1], 7000)),
-        live,
-        is_unnumbered: false,
+        is_live: live,
+        lacks_sequence_numbers: false,
         attributes: Attributes::default(),
     }
 }
@@ -27,51 +27,69 @@ fn with_presence(mut report: MemberReport, presence: Presence) -> MemberReport {
     report
 }
 
-fn table() -> MemberTable {
-    MemberTable::new(replica("me", 5), 1)
+fn new_member_table() -> MemberTable {
+    MemberTable::new(replica_id("me", 5), 1)
 }
 
-fn peers(view: &ClusterView) -> Vec<String> {
+fn peer_names(view: &ClusterView) -> Vec<String> {
     view.peers.iter().map(|(id, _)| id.to_string()).collect()
 }
 
 #[test]
 fn of_two_lives_of_a_node_only_the_newer_live_one_is_a_peer() {
-    let me = || report("me", 5, true);
-    let both = vec![report("b", 9, true), report("b", 2, true), me()];
-    assert_eq!(peers(&table().view(both, Duration::ZERO)), ["b/9"]);
-    let newer_dead = vec![report("b", 9, false), report("b", 2, true), me()];
-    assert_eq!(peers(&table().view(newer_dead, Duration::ZERO)), ["b/2"]);
+    let me = || member_report("me", 5, true);
+    let both = vec![member_report("b", 9, true), member_report("b", 2, true), me()];
+    assert_eq!(
+        peer_names(&new_member_table().build_cluster_view(both, Duration::ZERO)),
+        ["b/9"]
+    );
+    let newer_dead = vec![member_report("b", 9, false), member_report("b", 2, true), me()];
+    assert_eq!(
+        peer_names(&new_member_table().build_cluster_view(newer_dead, Duration::ZERO)),
+        ["b/2"]
+    );
 }
 
 #[test]
 fn former_lives_of_ourselves_are_no_peers_and_a_newer_one_supersedes_us() {
-    let view = table().view(vec![report("me", 4, true), report("me", 5, true)], Duration::ZERO);
+    let view = new_member_table().build_cluster_view(
+        vec![member_report("me", 4, true), member_report("me", 5, true)],
+        Duration::ZERO,
+    );
     assert_eq!(
-        (peers(&view).len(), view.replicas, view.superseded),
+        (peer_names(&view).len(), view.replicas, view.superseded),
         (0, 1, false)
     );
-    let view = table().view(vec![report("me", 5, true), report("me", 6, true)], Duration::ZERO);
-    assert_eq!((peers(&view).len(), view.superseded), (0, true));
+    let view = new_member_table().build_cluster_view(
+        vec![member_report("me", 5, true), member_report("me", 6, true)],
+        Duration::ZERO,
+    );
+    assert_eq!((peer_names(&view).len(), view.superseded), (0, true));
     // One that is gone, or goes, supersedes nobody: after a clock was set back a former life seems newer.
-    let gone = vec![report("me", 5, true), report("me", 6, false)];
-    assert!(!table().view(gone, Duration::ZERO).superseded);
-    let left = with_presence(report("me", 6, true), Presence::Left);
+    let gone = vec![member_report("me", 5, true), member_report("me", 6, false)];
     assert!(
-        !table()
-            .view(vec![report("me", 5, true), left], Duration::ZERO)
+        !new_member_table()
+            .build_cluster_view(gone, Duration::ZERO)
+            .superseded
+    );
+    let left = with_presence(member_report("me", 6, true), Presence::Left);
+    assert!(
+        !new_member_table()
+            .build_cluster_view(vec![member_report("me", 5, true), left], Duration::ZERO)
             .superseded
     );
 }
 
 #[test]
 fn a_crashed_node_counts_for_ten_seconds_and_one_that_left_does_not() {
-    let mut table = table();
+    let mut table = new_member_table();
     let second = Duration::from_secs(1);
-    let alive = vec![report("b", 1, true), report("c", 1, true)];
-    assert_eq!(table.view(alive, Duration::ZERO).replicas, 3);
-    let left = || with_presence(report("c", 1, true), Presence::Left);
-    let after = |table: &mut MemberTable, at| table.view(vec![report("b", 1, false), left()], at);
+    let alive = vec![member_report("b", 1, true), member_report("c", 1, true)];
+    assert_eq!(table.build_cluster_view(alive, Duration::ZERO).replicas, 3);
+    let left = || with_presence(member_report("c", 1, true), Presence::Left);
+    let after = |table: &mut MemberTable, at| {
+        table.build_cluster_view(vec![member_report("b", 1, false), left()], at)
+    };
     let view = after(&mut table, 9 * second);
     assert_eq!((view.replicas, view.peers.len()), (2, 0));
     assert_eq!(after(&mut table, 10 * second).replicas, 1);
@@ -79,49 +97,57 @@ fn a_crashed_node_counts_for_ten_seconds_and_one_that_left_does_not() {
 
 #[test]
 fn a_leaving_node_stays_a_peer_until_it_has_left() {
-    let leaving = with_presence(report("b", 1, true), Presence::Leaving);
-    assert_eq!(peers(&table().view(vec![leaving], Duration::ZERO)), ["b/1"]);
+    let leaving = with_presence(member_report("b", 1, true), Presence::Leaving);
+    assert_eq!(
+        peer_names(&new_member_table().build_cluster_view(vec![leaving], Duration::ZERO)),
+        ["b/1"]
+    );
 }
 
 #[test]
 fn a_node_that_left_and_came_back_is_counted_again() {
     let lives = vec![
-        with_presence(report("b", 1, true), Presence::Left),
-        report("b", 2, true),
+        with_presence(member_report("b", 1, true), Presence::Left),
+        member_report("b", 2, true),
     ];
-    let view = table().view(lives, Duration::ZERO);
-    assert_eq!((peers(&view), view.replicas), (vec!["b/2".to_owned()], 2));
+    let view = new_member_table().build_cluster_view(lives, Duration::ZERO);
+    assert_eq!((peer_names(&view), view.replicas), (vec!["b/2".to_owned()], 2));
 }
 
 #[test]
 fn the_divisor_never_falls_below_the_configured_minimum() {
-    let mut table = MemberTable::new(replica("me", 5), 3);
-    assert_eq!(table.view(Vec::new(), Duration::ZERO).replicas, 3);
-    let four = ["b", "c", "d"].map(|node| report(node, 1, true)).to_vec();
-    assert_eq!(table.view(four, Duration::ZERO).replicas, 4);
+    let mut table = MemberTable::new(replica_id("me", 5), 3);
+    assert_eq!(table.build_cluster_view(Vec::new(), Duration::ZERO).replicas, 3);
+    let four = ["b", "c", "d"].map(|node| member_report(node, 1, true)).to_vec();
+    assert_eq!(table.build_cluster_view(four, Duration::ZERO).replicas, 4);
 }
 
 #[test]
 fn the_newest_mode_is_found_whoever_publishes_it_even_the_dead() {
-    let mut old = report("b", 1, true);
+    let mut old = member_report("b", 1, true);
     old.attributes.mode = Some(ModeAnnouncement::of(ModeVersion::configured(SyncMode::Gossip)));
-    let mut dead = report("c", 1, false);
+    let mut dead = member_report("c", 1, false);
     let newest = ModeVersion::configured(SyncMode::Gossip).next(SyncMode::Local, UnixMillis(0));
     dead.attributes.mode = Some(ModeAnnouncement::of(newest));
-    assert_eq!(table().view(vec![old, dead], Duration::ZERO).mode, Some(newest));
+    assert_eq!(
+        new_member_table()
+            .build_cluster_view(vec![old, dead], Duration::ZERO)
+            .mode,
+        Some(newest)
+    );
 }
 
 #[test]
 fn frames_are_of_the_newest_version_that_every_live_node_takes_in() {
     let announcing = |node, live, version| {
-        let mut report = report(node, 5, live);
+        let mut report = member_report(node, 5, live);
         report.attributes.frame_version = version;
         report
     };
     let version = |others: Vec<MemberReport>| {
         let me = announcing("me", true, Some(2));
-        table()
-            .view([vec![me], others].concat(), Duration::ZERO)
+        new_member_table()
+            .build_cluster_view([vec![me], others].concat(), Duration::ZERO)
             .frame_version
     };
     assert_eq!(version(Vec::new()), 2);
@@ -132,59 +158,64 @@ fn frames_are_of_the_newest_version_that_every_live_node_takes_in() {
         1
     );
     assert_eq!(version(vec![announcing("c", false, None)]), 2);
-    let pinned = table().view(vec![announcing("me", true, Some(1))], Duration::ZERO);
+    let pinned = new_member_table().build_cluster_view(vec![announcing("me", true, Some(1))], Duration::ZERO);
     assert_eq!(pinned.frame_version, 1);
 }
 
 #[test]
 fn datagrams_without_numbers_are_expected_while_a_replica_that_sends_such_is_live() {
     let old = |live| MemberReport {
-        is_unnumbered: true,
-        ..report("b", 1, live)
+        lacks_sequence_numbers: true,
+        ..member_report("b", 1, live)
     };
-    let view = |sightings| table().view(sightings, Duration::ZERO);
-    assert!(view(vec![old(true), report("me", 5, true)]).has_unnumbered);
-    assert!(!view(vec![old(false), report("me", 5, true)]).has_unnumbered);
-    assert!(!view(vec![report("b", 1, true), report("me", 5, true)]).has_unnumbered);
+    let view = |sightings| new_member_table().build_cluster_view(sightings, Duration::ZERO);
+    assert!(view(vec![old(true), member_report("me", 5, true)]).has_unnumbered);
+    assert!(!view(vec![old(false), member_report("me", 5, true)]).has_unnumbered);
+    assert!(!view(vec![member_report("b", 1, true), member_report("me", 5, true)]).has_unnumbered);
     let left = with_presence(old(true), Presence::Left);
-    assert!(!view(vec![left, report("me", 5, true)]).has_unnumbered);
+    assert!(!view(vec![left, member_report("me", 5, true)]).has_unnumbered);
 }
 
 #[test]
 fn a_crashed_node_is_retained_and_contacted_for_ten_minutes() {
-    let mut table = table();
+    let mut table = new_member_table();
     let second = Duration::from_secs(1);
-    let left = with_presence(report("c", 1, false), Presence::Left);
-    let seen = vec![report("me", 5, true), report("b", 1, false), left];
-    table.view(seen, second);
+    let left = with_presence(member_report("c", 1, false), Presence::Left);
+    let seen = vec![member_report("me", 5, true), member_report("b", 1, false), left];
+    table.build_cluster_view(seen, second);
     // Membership has forgotten both.
     let later = |table: &mut MemberTable, at| {
-        let view = table.view(vec![report("me", 5, true)], at);
+        let view = table.build_cluster_view(vec![member_report("me", 5, true)], at);
         (view.members.len(), view.missing().count())
     };
     assert_eq!(later(&mut table, 600 * second), (3, 1));
     assert_eq!(later(&mut table, 601 * second), (1, 0));
     // Its next life is back.
-    table.view(vec![report("b", 1, false)], 700 * second);
-    let view = table.view(vec![report("b", 2, true)], 701 * second);
+    table.build_cluster_view(vec![member_report("b", 1, false)], 700 * second);
+    let view = table.build_cluster_view(vec![member_report("b", 2, true)], 701 * second);
     assert_eq!((view.members.len(), view.missing().count()), (2, 0));
 }
 
 #[test]
 fn after_a_year_of_rollouts_the_view_is_that_of_a_new_node() {
-    let (mut old, hour) = (table(), Duration::from_secs(3600));
-    let pod = |number: u32, live| report(&format!("pod-{number}"), 1, live);
+    let (mut old, hour) = (new_member_table(), Duration::from_secs(3600));
+    let pod = |number: u32, live| member_report(&format!("pod-{number}"), 1, live);
     for number in 0..365 * 24 {
-        let seen = vec![report("me", 5, true), pod(number, false), pod(number + 1, true)];
-        old.view(seen, hour * number);
+        let seen = vec![
+            member_report("me", 5, true),
+            pod(number, false),
+            pod(number + 1, true),
+        ];
+        old.build_cluster_view(seen, hour * number);
     }
-    let [old, new] = [old, table()].map(|mut table| {
-        let view = table.view(vec![report("me", 5, true), pod(0, true)], hour * 366 * 24);
+    let [old, new] = [old, new_member_table()].map(|mut table| {
+        let view =
+            table.build_cluster_view(vec![member_report("me", 5, true), pod(0, true)], hour * 366 * 24);
         (
-            peers(&view),
+            peer_names(&view),
             view.members.len(),
             view.replicas,
-            table.last_live.len(),
+            table.last_seen_live_at.len(),
             table.dead.len(),
         )
     });

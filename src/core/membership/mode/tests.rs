@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use weir_rules::{Hits, KeyHash, Rule, SendThresholds};
+use weir_rules::{GossipSendThresholds, Hits, KeyHash, Rule};
 
 use super::*;
 use crate::decide::{Charge, Limiter, Outcome};
@@ -12,7 +12,7 @@ use crate::decide::{Charge, Limiter, Outcome};
 const NOW: UnixMillis = UnixMillis(1_000_000);
 const SECOND: Duration = Duration::from_secs(1);
 
-fn newest(modes: &[ModeVersion]) -> ModeVersion {
+fn newest_mode(modes: &[ModeVersion]) -> ModeVersion {
     let first = ModeVersion::configured(SyncMode::Local);
     let newer = |known: ModeVersion, received: &ModeVersion| {
         if received.supersedes(known) {
@@ -28,7 +28,7 @@ fn newest(modes: &[ModeVersion]) -> ModeVersion {
 struct Node {
     announcements: Vec<ModeAnnouncement>,
     limiter: Limiter,
-    is_known: bool,
+    is_known_to_cluster: bool,
     /// Whether the node has received a mode or was an initial member. Until then, no mode is set on it.
     knows_mode: bool,
     /// The windows, by rule and start time, that the node decided in a mode other than bounded.
@@ -36,7 +36,7 @@ struct Node {
 }
 
 /// Periods of the rules, in seconds.
-const PERIODS: [u64; 2] = [10, 60];
+const RULE_PERIODS_SECS: [u64; 2] = [10, 60];
 
 impl Node {
     fn new() -> Self {
@@ -46,32 +46,32 @@ impl Node {
                 [format!("1000000/{seconds}s").parse().unwrap()],
             )
         };
-        let significance = SendThresholds {
+        let significance = GossipSendThresholds {
             alpha_permille: 200,
             epsilon_permille: 10,
         };
-        let rules = PERIODS.map(rule).to_vec();
+        let rules = RULE_PERIODS_SECS.map(rule).to_vec();
         Self {
             announcements: vec![ModeAnnouncement::of(ModeVersion::configured(SyncMode::Gossip))],
             limiter: Limiter::new(rules, SyncMode::Gossip, significance, 1_024),
-            is_known: false,
+            is_known_to_cluster: false,
             knows_mode: false,
             unbounded_windows: BTreeSet::new(),
         }
     }
 
-    fn announcement(&self) -> ModeAnnouncement {
+    fn latest_announcement(&self) -> ModeAnnouncement {
         *self.announcements.last().unwrap()
     }
 
-    fn adopt(&mut self, mode: ModeVersion, now: UnixMillis) {
-        let next = self.announcement().adopt(mode, &self.limiter, || now);
+    fn apply_mode(&mut self, mode: ModeVersion, now: UnixMillis) {
+        let next = self.latest_announcement().adopt(mode, &self.limiter, || now);
         assert_eq!(next.to_string().parse(), Ok(next));
         self.announcements.push(next);
     }
 
     /// Without shares, a window in bounded mode admits nothing.
-    fn is_bounded(&self, rule: usize, start: UnixMillis) -> bool {
+    fn is_window_bounded(&self, rule: usize, start: UnixMillis) -> bool {
         let charge = Charge {
             rule,
             key: KeyHash(7),
@@ -94,10 +94,13 @@ fn the_newest_mode_wins_in_whatever_order_it_is_heard() {
     let local = start.next(SyncMode::Local, NOW);
     let rival = start.next(SyncMode::Gossip, NOW);
     let later = local.next(SyncMode::Gossip, NOW);
-    assert_eq!(newest(&[local, rival]), newest(&[rival, local]));
-    assert_eq!(newest(&[later, rival, start, local]), later);
+    assert_eq!(newest_mode(&[local, rival]), newest_mode(&[rival, local]));
+    assert_eq!(newest_mode(&[later, rival, start, local]), later);
     let [early, late] = [NOW, NOW.plus(SECOND)].map(|now| start.next(SyncMode::Bounded, now));
-    assert_eq!((newest(&[early, late]), newest(&[late, early])), (early, early));
+    assert_eq!(
+        (newest_mode(&[early, late]), newest_mode(&[late, early])),
+        (early, early)
+    );
     let back = early.next(SyncMode::Gossip, NOW).next(SyncMode::Bounded, NOW);
     for set in [start, local, rival, later, early, back] {
         let said = ModeAnnouncement::of(set);
@@ -112,7 +115,7 @@ fn the_newest_mode_wins_in_whatever_order_it_is_heard() {
 fn to_set_again_what_was_set_changes_nothing() {
     let gossip = ModeVersion::configured(SyncMode::Gossip);
     let bounded = gossip.next(SyncMode::Bounded, NOW);
-    assert_eq!(bounded.from, NOW.plus(SWITCH_DELAY));
+    assert_eq!(bounded.from, NOW.plus(BOUNDED_MODE_SWITCH_DELAY));
     assert_eq!(bounded.next(SyncMode::Bounded, NOW.plus(SECOND)), bounded);
     // What every file says holds on, whoever says it again.
     let configured = ModeVersion::configured(SyncMode::Bounded);
@@ -129,7 +132,7 @@ fn a_late_node_adopts_the_switch_time_and_commits_from_when_it_learned() {
     let bounded = gossip.set.next(SyncMode::Bounded, NOW);
     let in_time = gossip.after_switch(bounded, NOW);
     assert_eq!((in_time.set, in_time.vouched), (bounded, bounded.from));
-    let late = bounded.from.plus(SWITCH_DELAY);
+    let late = bounded.from.plus(BOUNDED_MODE_SWITCH_DELAY);
     let said = gossip.after_switch(bounded, late);
     assert_eq!((said.set, said.vouched), (bounded, late));
     assert_eq!(
@@ -138,7 +141,7 @@ fn a_late_node_adopts_the_switch_time_and_commits_from_when_it_learned() {
     );
     // The way back keeps what has begun in bounded mode.
     let back = bounded.next(SyncMode::Gossip, NOW.plus(SECOND));
-    let late = back.from.plus(SWITCH_DELAY);
+    let late = back.from.plus(BOUNDED_MODE_SWITCH_DELAY);
     assert_eq!(back.transitions(in_time, late), [(SyncMode::Gossip, late)]);
     assert_eq!(in_time.after_switch(back, late).vouched, late);
 }
@@ -150,9 +153,10 @@ fn a_joiner_learns_of_the_bounded_windows_before_the_mode_that_it_hears_of() {
     let local = back.next(SyncMode::Local, NOW.plus(30 * SECOND));
     for received in [back, local] {
         let mut joiner = Node::new();
-        let is_bounded = |node: &Node| [0, 10, 20, 30].map(|s| node.is_bounded(0, NOW.plus(s * SECOND)));
+        let is_bounded =
+            |node: &Node| [0, 10, 20, 30].map(|s| node.is_window_bounded(0, NOW.plus(s * SECOND)));
         assert_eq!(is_bounded(&joiner), [false; 4]);
-        joiner.adopt(received, NOW.plus(22 * SECOND));
+        joiner.apply_mode(received, NOW.plus(22 * SECOND));
         // Of windows that start at 0, 10, 20 and 30 s; bounded mode held from 5 to 25 s.
         assert_eq!(is_bounded(&joiner), [false, true, true, false], "{received:?}");
     }
@@ -169,7 +173,7 @@ fn a_window_that_all_nodes_committed_to_is_bounded_on_late_nodes() {
         let mut nodes = vec![Node::new(), Node::new()];
         nodes
             .iter_mut()
-            .for_each(|node| (node.is_known, node.knows_mode) = (true, true));
+            .for_each(|node| (node.is_known_to_cluster, node.knows_mode) = (true, true));
         let mut shared = BTreeSet::new();
         let mut now = NOW;
         for _ in 0..60 {
@@ -179,36 +183,37 @@ fn a_window_that_all_nodes_committed_to_is_bounded_on_late_nodes() {
                 0 if nodes.len() < 6 => nodes.push(Node::new()),
                 1 if nodes[one].knows_mode => {
                     let mode = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded][rng.random_range(0..3)];
-                    let known = nodes[one].announcement().set;
+                    let known = nodes[one].latest_announcement().set;
                     let next = known.next(mode, now);
                     if next != known {
-                        nodes[one].adopt(next, now);
+                        nodes[one].apply_mode(next, now);
                     }
                 }
                 _ => {
-                    let received = nodes[other].announcement().set;
-                    if nodes[other].is_known
+                    let received = nodes[other].latest_announcement().set;
+                    if nodes[other].is_known_to_cluster
                         && received.version > 0
-                        && received.supersedes(nodes[one].announcement().set)
+                        && received.supersedes(nodes[one].latest_announcement().set)
                     {
-                        nodes[one].adopt(received, now);
+                        nodes[one].apply_mode(received, now);
                         nodes[one].knows_mode = true;
                     }
-                    let meet = nodes[one].is_known || nodes[other].is_known;
-                    nodes[one].is_known |= meet;
-                    nodes[other].is_known |= meet;
+                    let meet = nodes[one].is_known_to_cluster || nodes[other].is_known_to_cluster;
+                    nodes[one].is_known_to_cluster |= meet;
+                    nodes[other].is_known_to_cluster |= meet;
                 }
             }
-            for (rule, seconds) in [0, 1].into_iter().zip(PERIODS) {
+            for (rule, seconds) in [0, 1].into_iter().zip(RULE_PERIODS_SECS) {
                 let start = UnixMillis(now.0 - now.0 % (seconds * 1_000));
-                let known = || nodes.iter().filter(|node| node.is_known);
+                let known = || nodes.iter().filter(|node| node.is_known_to_cluster);
                 if known().all(|node| node.has_announced_bounded(start)) && shared.insert((rule, start)) {
                     shared_windows += 1;
                 }
                 for node in &mut nodes {
                     let told = (seed, rule, start, now, &node.announcements);
-                    let is_bounded = node.is_bounded(rule, start);
-                    let comes_to_know = node.is_known && node.announcement().set.version > 0;
+                    let is_bounded = node.is_window_bounded(rule, start);
+                    let comes_to_know =
+                        node.is_known_to_cluster && node.latest_announcement().set.version > 0;
                     let is_shared = comes_to_know && shared.contains(&(rule, start));
                     assert!(is_bounded || !is_shared, "shared: {told:?}");
                     if !is_bounded {

@@ -12,25 +12,25 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use weir_rules::{CompanionKind, RowKey, RuleId, SyncMode, UnixMillis};
 
 use super::counter_table::CounterTable;
-use super::schedule::{Policy, RowRole};
-use super::storage::group::GroupSource;
+use super::schedule::{RowRole, WindowPolicy};
+use super::storage::group::GroupCreationCause;
 use super::storage::register_format::LengthClassesInUse;
-use super::storage::slot::{Counts, LOCAL_COUNT_MAX};
+use super::storage::slot::{LOCAL_COUNT_MAX, RowCounts};
 use super::view::RowRef;
 
 /// The kinds of companion rows that may exist. A node without any skips their lookups.
 #[derive(Default)]
-pub(super) struct CompanionsInUse {
+pub(super) struct CompanionRowsInUse {
     pub(super) has_refunds: AtomicBool,
     /// The latest end of a window that has a hold generation register.
     pub(super) hold_generations_until: AtomicU64,
     /// The latest end of a window for which a request has stated its own limit.
     per_request_limits_until: AtomicU64,
-    pub(super) ban_classes: LengthClassesInUse,
-    pub(super) level_classes: LengthClassesInUse,
+    pub(super) ban_length_classes: LengthClassesInUse,
+    pub(super) level_length_classes: LengthClassesInUse,
 }
 
-impl Counts {
+impl RowCounts {
     /// Returns the hits that count in `mode`.
     pub(crate) fn total_in(self, mode: SyncMode) -> u64 {
         match mode {
@@ -43,9 +43,9 @@ impl Counts {
 
 impl CounterTable {
     /// Returns the counts of a row, or those that it would start with.
-    pub(crate) fn counts_of(&self, key: &RowKey) -> Counts {
+    pub(crate) fn counts_of(&self, key: &RowKey) -> RowCounts {
         self.find_group(key.rule, key.window)
-            .map_or_else(Counts::default, |group| {
+            .map_or_else(RowCounts::default, |group| {
                 self.peek(&group, group.fingerprint(key.key)).1
             })
     }
@@ -62,7 +62,7 @@ impl CounterTable {
         }
         let refunds = self.counts_of(&key.companion(CompanionKind::Refunds));
         match self.policies.get(key.rule, key.window) {
-            Some(Policy { mode, .. }) if mode != SyncMode::Bounded && refunds.total() > 0 => {
+            Some(WindowPolicy { mode, .. }) if mode != SyncMode::Bounded && refunds.total() > 0 => {
                 // A refund can arrive before the hits that it returns.
                 refunds.total_in(mode).min(self.counts_of(key).total_in(mode))
             }
@@ -73,73 +73,75 @@ impl CounterTable {
     /// Returns whether the rows of `rule` have refunds, and can count beyond their limit.
     pub(crate) fn is_refundable(&self, rule: RuleId) -> bool {
         matches!(
-            self.refund_role(rule),
-            Some(RowRole::Refundable | RowRole::Holds(_))
+            self.role_if_refunds_used(rule),
+            Some(RowRole::RefundableHits | RowRole::HeldHitsOf(_))
         )
     }
 
     /// Returns whether requests obtain leases for the rows of `rule`.
-    pub(crate) fn is_leased(&self, rule: RuleId) -> bool {
-        match rule.companion_kind() {
-            Some(kind) => kind == CompanionKind::Holds,
-            None => self.refund_role(rule) != Some(RowRole::SettledCosts),
+    pub(crate) fn uses_leases(&self, rule: RuleId) -> bool {
+        match rule.companion_row_kind() {
+            Some(kind) => kind == CompanionKind::HeldHits,
+            None => self.role_if_refunds_used(rule) != Some(RowRole::SettledCosts),
         }
     }
 
     /// Returns the role of `rule`, unless no rule has refunds.
-    fn refund_role(&self, rule: RuleId) -> Option<RowRole> {
-        let has_refunds = self.companions.has_refunds.load(Relaxed);
+    fn role_if_refunds_used(&self, rule: RuleId) -> Option<RowRole> {
+        let has_refunds = self.companion_rows_in_use.has_refunds.load(Relaxed);
         has_refunds.then(|| self.policies.role(rule)).flatten()
     }
 
     /// Returns the costs that responses have reported plus the previous generation's holds; zero unless `key` is a row of
     /// holds.
     pub(crate) fn settled_hits(&self, key: &RowKey) -> u64 {
-        let Some(RowRole::Holds(rule)) = self.refund_role(key.rule) else {
+        let Some(RowRole::HeldHitsOf(rule)) = self.role_if_refunds_used(key.rule) else {
             return 0;
         };
         let policy = self.policies.get(rule, key.window);
-        let counts = self.counts_of(&self.cost_row(key, rule));
+        let counts = self.counts_of(&self.settled_cost_row(key, rule));
         counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode))
             + self.previous_generation_holds(key)
     }
 
     /// Returns the row of `rule` that counts the settled costs of the current `holds`.
-    fn cost_row(&self, holds: &RowKey, rule: RuleId) -> RowKey {
+    fn settled_cost_row(&self, holds: &RowKey, rule: RuleId) -> RowKey {
         RowKey {
             rule,
             window: holds.window,
-            key: self.toggle_generation_key(holds),
+            key: self.xor_current_hold_generation(holds),
         }
     }
 
     /// Returns the rows of the holds, the costs and the refunds of a client, if `key` is one of the last two.
-    pub(crate) fn settlement_rows(&self, key: &RowKey) -> Option<[RowKey; 3]> {
-        let holds = match self.refund_role(key.rule)? {
+    pub(crate) fn hold_cost_refund_rows(&self, key: &RowKey) -> Option<[RowKey; 3]> {
+        let holds = match self.role_if_refunds_used(key.rule)? {
             RowRole::SettledCosts => {
-                let holds = key.companion(CompanionKind::Holds);
+                let holds = key.companion(CompanionKind::HeldHits);
                 RowKey {
-                    key: self.toggle_generation_key(&holds),
+                    key: self.xor_current_hold_generation(&holds),
                     ..holds
                 }
             }
-            RowRole::Companion(rule) if key.rule.companion_kind() == Some(CompanionKind::Refunds) => {
+            RowRole::CompanionRowOf(rule)
+                if key.rule.companion_row_kind() == Some(CompanionKind::Refunds) =>
+            {
                 RowKey { rule, ..*key }
             }
             _ => return None,
         };
-        let RowRole::Holds(rule) = self.refund_role(holds.rule)? else {
+        let RowRole::HeldHitsOf(rule) = self.role_if_refunds_used(holds.rule)? else {
             return None;
         };
         Some([
             holds,
-            self.cost_row(&holds, rule),
+            self.settled_cost_row(&holds, rule),
             holds.companion(CompanionKind::Refunds),
         ])
     }
 
     /// Returns the most that the row of `key` may count, if `available` hits of the limit belong to its window.
-    pub(crate) fn count_max(&self, key: &RowKey, available: u64) -> u64 {
+    pub(crate) fn gross_hits_max(&self, key: &RowKey, available: u64) -> u64 {
         // A response counts its cost before it refunds its hold, so this order never misses both.
         let refunded = self.refunded_hits(key);
         (available + refunded)
@@ -155,25 +157,25 @@ impl CounterTable {
     /// Returns the row that a companion row belongs to.
     pub(crate) fn parent_row(&self, companion: &RowKey) -> Option<RowKey> {
         match self.policies.role(companion.rule)? {
-            RowRole::Companion(rule) => Some(RowKey { rule, ..*companion }),
-            RowRole::Holds(rule) => Some(self.cost_row(companion, rule)),
-            RowRole::AdmittedHits | RowRole::Refundable | RowRole::SettledCosts => None,
+            RowRole::CompanionRowOf(rule) => Some(RowKey { rule, ..*companion }),
+            RowRole::HeldHitsOf(rule) => Some(self.settled_cost_row(companion, rule)),
+            RowRole::AdmittedHits | RowRole::RefundableHits | RowRole::SettledCosts => None,
         }
     }
 
     /// Returns the policy against which a row is audited; `None` if its count is not a plain number of admitted hits.
-    pub(crate) fn audit_policy(&self, key: &RowKey) -> Option<Policy> {
+    pub(crate) fn audit_policy(&self, key: &RowKey) -> Option<WindowPolicy> {
         let is_audited = !key.rule.is_companion()
             && !self.is_refundable(key.rule)
             && !self
                 .policies
-                .matches(key.rule, |schedule| schedule.has_key_limits);
+                .has_schedule_matching(key.rule, |schedule| schedule.has_per_key_limits);
         self.loosest_policy(key.rule, key.window).filter(|_| is_audited)
     }
 
     /// Returns whether requests may have supplied their own limit for a window that lasts until `time` or longer.
     pub(crate) fn has_per_request_limits(&self, time: UnixMillis) -> bool {
-        self.companions.per_request_limits_until.load(Relaxed) >= time.0
+        self.companion_rows_in_use.per_request_limits_until.load(Relaxed) >= time.0
     }
 
     /// Returns the limit that the last request stated for a row.
@@ -181,7 +183,7 @@ impl CounterTable {
         if !self.has_per_request_limits(key.window.end) {
             return None;
         }
-        let stated = self.counts_of(&key.companion(CompanionKind::RequestLimit));
+        let stated = self.counts_of(&key.companion(CompanionKind::CallerSuppliedLimit));
         stated.total().checked_sub(1)
     }
 
@@ -189,50 +191,52 @@ impl CounterTable {
         if self.per_request_limit(key) == limit {
             return;
         }
-        self.companions
+        self.companion_rows_in_use
             .per_request_limits_until
             .fetch_max(key.window.end.0, Relaxed);
-        if let Some(row) = self.request_row(&key.companion(CompanionKind::RequestLimit), now) {
+        if let Some(row) =
+            self.find_or_insert_for_request(&key.companion(CompanionKind::CallerSuppliedLimit), now)
+        {
             // The limit is stored in the peers' sum, because that field can decrease and is not replicated.
             self.set_peer_hits(row, limit.map_or(0, |limit| limit.saturating_add(1)));
         }
     }
 
     /// Records the `limit` that a request applies to a row whose limit varies, so that leases and pushes use it.
-    pub(crate) fn record_limit(&self, key: &RowKey, limit: u64, now: UnixMillis) {
+    pub(crate) fn record_variable_limit(&self, key: &RowKey, limit: u64, now: UnixMillis) {
         let usual = self.policies.get(key.rule, key.window).map(|policy| policy.limit);
         self.set_per_request_limit(key, Some(limit).filter(|limit| usual != Some(*limit)), now);
     }
 
     /// Returns whether the usage of `rule` is reported.
     pub(crate) fn is_usage_reported(&self, rule: RuleId) -> bool {
-        rule.companion_kind() == Some(CompanionKind::ServedHits)
+        rule.companion_row_kind() == Some(CompanionKind::ServedHits)
             || self
                 .policies
-                .matches(rule, |schedule| schedule.report_period.is_some())
+                .has_schedule_matching(rule, |schedule| schedule.report_period.is_some())
     }
 
     /// Adds `hits` to a row regardless of its limit. Returns the row, unless the table has no room for it.
     pub(crate) fn add(&self, key: &RowKey, hits: u64, now: UnixMillis) -> Option<RowRef> {
-        let row = self.request_row(key, now)?;
+        let row = self.find_or_insert_for_request(key, now)?;
         self.consume_tokens(row, hits);
         Some(row)
     }
 
     /// Returns whether the value of `row` is the maximum of the replicas' counts.
-    pub(crate) fn is_register(&self, row: RowRef) -> bool {
+    pub(crate) fn is_max_register(&self, row: RowRef) -> bool {
         let row_group = self.rows.group_of(row);
-        let kind = row_group.and_then(|group| group.rule.companion_kind());
+        let kind = row_group.and_then(|group| group.rule.companion_row_kind());
         kind.is_some_and(CompanionKind::is_max_register)
     }
 
     /// Returns whether `row` is neither a register nor bounded.
     pub(crate) fn is_plain_sum(&self, row: RowRef) -> bool {
         self.rows.group_of(row).is_some_and(|group| {
-            !group.is_bounded()
+            !group.has_bounded_mode_rows()
                 && !group
                     .rule
-                    .companion_kind()
+                    .companion_row_kind()
                     .is_some_and(CompanionKind::is_max_register)
         })
     }
@@ -246,28 +250,28 @@ impl CounterTable {
 
     /// Raises a register. Returns false if the table has no room for it.
     pub(crate) fn raise_register(&self, key: &RowKey, value: u64, now: UnixMillis) -> bool {
-        let row = self.request_row(key, now);
+        let row = self.find_or_insert_for_request(key, now);
         row.inspect(|row| self.restore_local_count(*row, value)).is_some()
     }
 
     /// Returns the number of rows that share the rule and the window of `key`.
-    pub(crate) fn group_len(&self, key: &RowKey) -> u32 {
+    pub(crate) fn group_row_count(&self, key: &RowKey) -> u32 {
         self.find_group(key.rule, key.window)
             .map_or(0, |group| group.len())
     }
 
-    pub(crate) fn ban_classes(&self) -> &LengthClassesInUse {
-        &self.companions.ban_classes
+    pub(crate) fn ban_length_classes(&self) -> &LengthClassesInUse {
+        &self.companion_rows_in_use.ban_length_classes
     }
 
-    pub(crate) fn level_classes(&self) -> &LengthClassesInUse {
-        &self.companions.level_classes
+    pub(crate) fn level_length_classes(&self) -> &LengthClassesInUse {
+        &self.companion_rows_in_use.level_length_classes
     }
 
     /// Returns the row of `key`, creating it if necessary. `now` may be stale: the start of a long request.
-    fn request_row(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
-        let now = now.max(self.last_time().min(key.window.end));
-        let group = self.group(key.rule, key.window, GroupSource::Request, now)?;
+    fn find_or_insert_for_request(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
+        let now = now.max(self.last_recorded_time().min(key.window.end));
+        let group = self.find_or_create_group(key.rule, key.window, GroupCreationCause::LocalRequest, now)?;
         self.row_for(&group, group.fingerprint(key.key), now)
     }
 }

@@ -11,26 +11,26 @@ use weir_rules::{CompanionKind, UnixMillis};
 
 use super::{INSERT_RETRIES_MAX, Rows};
 use crate::table::capacity_loss::CapacityLoss;
-use crate::table::storage::group::{Group, GroupGuard};
+use crate::table::storage::group::{GroupGuard, RowGroup};
 use crate::table::storage::index::{BucketPair, IndexEntry};
-use crate::table::storage::slot::{Counts, SlotState};
+use crate::table::storage::slot::{RowCounts, SlotState};
 
 /// The number of slots sampled besides those in the key's index buckets. In a full table four fifths of them have a row, and
 /// the smallest of 25 is among the smallest 3% at the median.
-const SAMPLE_SLOTS: u32 = 32;
+const EVICTION_SAMPLE_SLOTS: u32 = 32;
 
 /// A live row without reservations.
 pub(super) struct UnreservedRow {
     pub(super) state: SlotState,
     pub(super) group: GroupGuard,
-    counts: Counts,
+    counts: RowCounts,
 }
 
 /// A row that is considered for eviction.
 #[derive(Clone, Copy)]
 struct Candidate {
     slot: u32,
-    group: u32,
+    group_index: u32,
     group_rows: u32,
     is_window_current: bool,
     /// Whether the row cannot be evicted before its window ends.
@@ -39,7 +39,7 @@ struct Candidate {
     is_new: bool,
     /// Whether a request is known to wait for the row's lease, which an eviction would void.
     has_waiters: bool,
-    priority: u64,
+    retention_priority: u64,
 }
 
 type Candidates = SmallVec<[Candidate; 48]>;
@@ -49,19 +49,19 @@ type Candidates = SmallVec<[Candidate; 48]>;
 struct Victim {
     slot: u32,
     /// Whether the row's window is current and its group is at most half as large as the largest.
-    is_protected: bool,
+    is_in_protected_group: bool,
 }
 
 impl Rows {
     /// Frees capacity for one more row of `group` in a full table. Returns false if that is impossible.
-    pub(super) fn make_room(&self, group: &Group, buckets: BucketPair, now: UnixMillis) -> bool {
+    pub(super) fn make_room(&self, group: &RowGroup, buckets: BucketPair, now: UnixMillis) -> bool {
         for _ in 0..INSERT_RETRIES_MAX {
             let mut candidates = self.candidates(self.bucket_slots(buckets), now);
             if candidates.iter().all(|row| row.is_window_current) {
                 candidates.extend(self.candidates(self.sample_slots(), now));
             }
             let victim = self.choose_idle_victim(&mut candidates, group);
-            if victim.is_none_or(|victim| victim.is_protected) && self.take_reserve_slot(group) {
+            if victim.is_none_or(|victim| victim.is_in_protected_group) && self.take_spare_slot(group) {
                 return true;
             }
             match victim {
@@ -70,7 +70,7 @@ impl Rows {
                     self.slots[victim.slot].vacate();
                     return true;
                 }
-                None if group.is_bounded() => return false,
+                None if group.has_bounded_mode_rows() => return false,
                 // The rows of this group can be too few to appear in every sample.
                 _ => {}
             }
@@ -79,7 +79,7 @@ impl Rows {
     }
 
     /// Evicts a row from the full index `buckets`. Returns false if none may be evicted.
-    pub(super) fn make_room_in_index(&self, group: &Group, buckets: BucketPair, now: UnixMillis) -> bool {
+    pub(super) fn make_room_in_index(&self, group: &RowGroup, buckets: BucketPair, now: UnixMillis) -> bool {
         let victim = self.choose_idle_victim(&mut self.candidates(self.bucket_slots(buckets), now), group);
         if let Some(victim) = victim
             && self.evict(victim.slot, now)
@@ -91,7 +91,7 @@ impl Rows {
 
     /// Takes one row from the reserve, an eighth of the capacity. A group may do so only while it is smaller than the remaining
     /// reserve, so no group exhausts it (dynamic thresholds, Choudhury and Hahne 1998).
-    fn take_reserve_slot(&self, group: &Group) -> bool {
+    fn take_spare_slot(&self, group: &RowGroup) -> bool {
         let most = self.rows_max + self.rows_max / 8;
         let one_more = |live: u32| (live + group.len() <= most).then_some(live + 1);
         self.live_count.fetch_update(Relaxed, Relaxed, one_more).is_ok()
@@ -99,7 +99,7 @@ impl Rows {
 
     /// Chooses a victim, preferring rows that no request waits for. Only victims are checked with the watcher, which takes a
     /// lock.
-    fn choose_idle_victim(&self, candidates: &mut [Candidate], new_group: &Group) -> Option<Victim> {
+    fn choose_idle_victim(&self, candidates: &mut [Candidate], new_group: &RowGroup) -> Option<Victim> {
         loop {
             let victim = self.choose_victim(candidates, new_group)?;
             let row = self.row_ref(victim.slot, self.slots[victim.slot].state());
@@ -113,17 +113,18 @@ impl Rows {
         }
     }
 
-    fn choose_victim(&self, candidates: &[Candidate], new_group: &Group) -> Option<Victim> {
+    fn choose_victim(&self, candidates: &[Candidate], new_group: &RowGroup) -> Option<Victim> {
         let current = candidates.iter().filter(|row| row.is_window_current);
         let largest = current.map(|row| row.group_rows).fold(new_group.len(), u32::max);
         let is_small = |rows: u32| rows <= largest / 2;
         // Pinned rows cannot be evicted, so they may not displace the last quarter of the table.
-        let may_displace = !new_group.is_bounded() || pinned_rows(candidates) < self.rows_max / 4 * 3;
+        let may_displace =
+            !new_group.has_bounded_mode_rows() || pinned_row_count(candidates) < self.rows_max / 4 * 3;
         let allowed = |row: &&Candidate| !row.is_window_current || may_displace && !row.is_pinned;
         let is_protected = |row: &Candidate| row.is_window_current && is_small(row.group_rows);
         let rank = |row: &&Candidate| {
-            let is_foreign = is_protected(row) && row.group != new_group.index();
-            let is_ban = row.priority == u64::MAX;
+            let is_foreign = is_protected(row) && row.group_index != new_group.index();
+            let is_ban = row.retention_priority == u64::MAX;
             (
                 row.is_window_current,
                 is_ban,
@@ -131,7 +132,7 @@ impl Rows {
                 is_foreign,
                 row.has_waiters,
                 row.is_new,
-                row.priority,
+                row.retention_priority,
             )
         };
         candidates
@@ -140,7 +141,7 @@ impl Rows {
             .min_by_key(rank)
             .map(|row| Victim {
                 slot: row.slot,
-                is_protected: is_protected(row),
+                is_in_protected_group: is_protected(row),
             })
     }
 
@@ -153,25 +154,27 @@ impl Rows {
 
     fn sample_slots(&self) -> impl Iterator<Item = u32> + use<> {
         let used = self.slots.in_use();
-        let start = self.sample_cursor.fetch_add(SAMPLE_SLOTS, Relaxed);
-        (0..SAMPLE_SLOTS.min(used)).map(move |step| start.wrapping_add(step) % used)
+        let start = self
+            .eviction_sample_cursor
+            .fetch_add(EVICTION_SAMPLE_SLOTS, Relaxed);
+        (0..EVICTION_SAMPLE_SLOTS.min(used)).map(move |step| start.wrapping_add(step) % used)
     }
 
     fn candidates(&self, slots: impl Iterator<Item = u32>, now: UnixMillis) -> Candidates {
         let evictions = self.evicted_count();
         let candidate = |slot: u32| {
             let UnreservedRow { group, counts, .. } = self.unreserved_row(slot)?;
-            let (group_rows, is_current) = (group.len(), group.expiry() > now);
+            let (group_rows, is_current) = (group.len(), group.expires_at() > now);
             let age = self.slots[slot].evictions_since_insert(evictions);
             Some(Candidate {
                 slot,
-                group: group.index(),
+                group_index: group.index(),
                 group_rows,
                 is_window_current: is_current,
-                is_pinned: is_current && group.is_bounded(),
+                is_pinned: is_current && group.has_bounded_mode_rows(),
                 is_new: age.is_some_and(|age| age < group_rows / 4),
                 has_waiters: false,
-                priority: group.eviction_priority(counts, now),
+                retention_priority: group.eviction_priority(counts, now),
             })
         };
         slots.filter_map(candidate).collect()
@@ -181,11 +184,14 @@ impl Rows {
     pub(super) fn unreserved_row(&self, slot: u32) -> Option<UnreservedRow> {
         let row = &self.slots[slot];
         let state = row.state();
-        if !state.is_live() || state.pending() > 0 {
+        if !state.is_live() || state.reserved_hits() > 0 {
             return None;
         }
         let counts = row.counts(state);
-        let group = self.groups.at(row.group()).filter(|_| row.has_same_row(state))?;
+        let group = self
+            .groups
+            .get_by_index(row.group_index())
+            .filter(|_| row.has_same_row(state))?;
         Some(UnreservedRow { state, group, counts })
     }
 
@@ -194,17 +200,17 @@ impl Rows {
         let Some(UnreservedRow { state, group, counts }) = self.unreserved_row(slot) else {
             return false;
         };
-        let is_current = group.expiry() > now;
-        if is_current && group.is_bounded() || !self.remove(slot, state, &group, is_current) {
+        let is_current = group.expires_at() > now;
+        if is_current && group.has_bounded_mode_rows() || !self.remove(slot, state, &group, is_current) {
             return false;
         }
         self.evicted_count.fetch_add(1, Relaxed);
         if is_current {
             self.capacity_losses.add(CapacityLoss::CounterEvicted, 1);
-            if group.rule.companion_kind() == Some(CompanionKind::BucketLevel)
+            if group.rule.companion_row_kind() == Some(CompanionKind::BucketLevel)
                 && group.eviction_priority(counts, now) > 0
             {
-                self.levels_evicted.fetch_add(1, Relaxed);
+                self.evicted_level_count.fetch_add(1, Relaxed);
             }
         }
         true
@@ -212,9 +218,9 @@ impl Rows {
 }
 
 /// Returns the size of the bounded groups among `candidates`.
-fn pinned_rows(candidates: &[Candidate]) -> u32 {
+fn pinned_row_count(candidates: &[Candidate]) -> u32 {
     let pinned = candidates.iter().filter(|row| row.is_pinned);
-    let mut groups: SmallVec<[_; 48]> = pinned.map(|row| (row.group, row.group_rows)).collect();
+    let mut groups: SmallVec<[_; 48]> = pinned.map(|row| (row.group_index, row.group_rows)).collect();
     groups.sort_unstable();
     groups.dedup_by_key(|(group, _)| *group);
     groups.iter().map(|(_, rows)| rows).sum()

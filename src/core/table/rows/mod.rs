@@ -23,7 +23,7 @@
 //! # Why a row never gets its share twice
 //! A row that had tokens is removed only after its window has ended: a group is marked bounded before any of its rows has
 //! tokens, and a thread that removes a row checks that mark after reading the state that it then marks dead. Before that, it
-//! records the end of the window (`token_cutoff_ms`), and no row of a window that ended by then receives tokens. As with an
+//! records the end of the window (`token_window_cutoff_ms`), and no row of a window that ended by then receives tokens. As with an
 //! evicted count, a thread whose scan found no entry sees that record. All code that assigns tokens checks
 //! [`Rows::may_have_tokens`] first.
 
@@ -37,10 +37,10 @@ use std::sync::atomic::{AtomicU32, AtomicU64};
 use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::capacity_loss::{CapacityLoss, CapacityLosses};
-use super::storage::changed_list::ChangedList;
-use super::storage::group::{Group, GroupGuard, Groups};
-use super::storage::index::{BucketPair, EntryPosition, Index};
-use super::storage::slot::{AdmitResult, CountMode, Counts, RowRequest, Slot, SlotState};
+use super::storage::changed_list::ChangedSlotList;
+use super::storage::group::{GroupGuard, RowGroup, RowGroups};
+use super::storage::index::{BucketPair, EntryPosition, RowIndex};
+use super::storage::slot::{AdmitResult, CountMode, RowAdmitRequest, RowCounts, Slot, SlotState};
 use super::storage::slot_array::SlotArray;
 use super::view::{RowRef, RowWatcher};
 use eviction::UnreservedRow;
@@ -49,23 +49,23 @@ use reset_filter::ResetFilter;
 /// All rows of the table, with their index and groups.
 pub(super) struct Rows {
     slots: SlotArray,
-    index: Index,
-    groups: Groups,
-    changed_rows: ChangedList,
-    resets: ResetFilter,
+    index: RowIndex,
+    groups: RowGroups,
+    changed_rows: ChangedSlotList,
+    reset_filter: ResetFilter,
     pub(super) watcher: Arc<dyn RowWatcher>,
     /// The number of rows that are live or being created.
     live_count: AtomicU32,
     rows_max: u32,
     /// Rows of windows that ended by this time (Unix milliseconds) receive no tokens.
-    token_cutoff_ms: AtomicU64,
+    token_window_cutoff_ms: AtomicU64,
     /// The range of window ends that [`Rows::retain_ended_windows`] exempts from sweeps.
-    retained_from: AtomicU64,
-    retained_to: AtomicU64,
+    retained_window_end_min: AtomicU64,
+    retained_window_end_max: AtomicU64,
     evicted_count: AtomicU64,
-    levels_evicted: AtomicU64,
+    evicted_level_count: AtomicU64,
     capacity_losses: CapacityLosses,
-    sample_cursor: AtomicU32,
+    eviction_sample_cursor: AtomicU32,
     sweep_cursor: AtomicU32,
 }
 
@@ -96,20 +96,20 @@ impl Rows {
         let rows = rows.clamp(64, ROWS_MAX);
         Self {
             slots: SlotArray::new(rows),
-            index: Index::new(rows),
-            groups: Groups::new(),
-            changed_rows: ChangedList::new(),
-            resets: ResetFilter::new(rows),
+            index: RowIndex::new(rows),
+            groups: RowGroups::new(),
+            changed_rows: ChangedSlotList::new(),
+            reset_filter: ResetFilter::new(rows),
             watcher,
             live_count: AtomicU32::new(0),
             rows_max: rows,
-            token_cutoff_ms: AtomicU64::new(0),
-            retained_from: AtomicU64::new(0),
-            retained_to: AtomicU64::new(0),
+            token_window_cutoff_ms: AtomicU64::new(0),
+            retained_window_end_min: AtomicU64::new(0),
+            retained_window_end_max: AtomicU64::new(0),
             evicted_count: AtomicU64::new(0),
-            levels_evicted: AtomicU64::new(0),
+            evicted_level_count: AtomicU64::new(0),
             capacity_losses: CapacityLosses::default(),
-            sample_cursor: AtomicU32::new(0),
+            eviction_sample_cursor: AtomicU32::new(0),
             sweep_cursor: AtomicU32::new(0),
         }
     }
@@ -123,11 +123,11 @@ impl Rows {
         // Five of six rows are in their first home slots, and almost all others in their second. Prefetching the second avoids
         // another cache miss.
         self.slots.prefetch(second_home);
-        self.slots.find_at_home(home, fingerprint).or_else(|| {
+        self.slots.find_in_home_slots(home, fingerprint).or_else(|| {
             // Only the remaining rows and new keys need the index.
             self.index.prefetch(self.index.buckets_of(fingerprint));
             self.slots
-                .find_at_home(second_home, fingerprint)
+                .find_in_home_slots(second_home, fingerprint)
                 .or_else(|| self.locate_in_index(fingerprint))
         })
     }
@@ -147,7 +147,7 @@ impl Rows {
 
     #[inline]
     fn probe(&self, buckets: BucketPair, fingerprint: u128) -> ProbeResult {
-        for (_, entry) in self.index.candidates(buckets) {
+        for (_, entry) in self.index.entries_matching_tag(buckets) {
             let slot = &self.slots[entry.slot()];
             let state = slot.state();
             if !slot.matches(fingerprint) {
@@ -176,7 +176,7 @@ impl Rows {
     }
 
     /// Returns the live row of `fingerprint` and its counts.
-    pub(super) fn find_with_counts(&self, fingerprint: u128) -> Option<(RowRef, Counts)> {
+    pub(super) fn find_with_counts(&self, fingerprint: u128) -> Option<(RowRef, RowCounts)> {
         while let Some((slot, state)) = self.locate(fingerprint) {
             let counts = self.slots[slot].counts(state);
             if let Some(row) = self.row_ref(slot, state) {
@@ -189,24 +189,24 @@ impl Rows {
     /// Returns a reference to the row that `state` was read from, if it still occupies `slot`.
     fn row_ref(&self, slot: u32, state: SlotState) -> Option<RowRef> {
         let row = &self.slots[slot];
-        let epoch = row.epoch();
+        let epoch = row.reuse_epoch();
         row.has_same_row(state).then_some(RowRef { slot, epoch })
     }
 
     fn resolve(&self, row: RowRef) -> Option<(&Slot, SlotState)> {
         let slot = self.slots.get(row.slot)?;
         let state = slot.state();
-        (state.is_live() && slot.epoch() == row.epoch).then_some((slot, state))
+        (state.is_live() && slot.reuse_epoch() == row.epoch).then_some((slot, state))
     }
 
     // Counting.
 
     /// Tries to admit the hits of `request` in its row. Returns `None` if the row does not exist.
     #[inline(always)]
-    pub(super) fn admit(&self, request: &RowRequest, counting: CountMode) -> Option<(u32, AdmitResult)> {
+    pub(super) fn admit(&self, request: &RowAdmitRequest, counting: CountMode) -> Option<(u32, AdmitResult)> {
         let (slot, _) = self.locate(request.fingerprint)?;
         let result = self.slots[slot].admit(request, counting);
-        (result != AdmitResult::Gone).then_some((slot, result))
+        (result != AdmitResult::RowRemoved).then_some((slot, result))
     }
 
     /// Returns the slot at an index that is known to be valid.
@@ -237,7 +237,7 @@ impl Rows {
     pub(super) fn read(&self, row: RowRef) -> Option<RowSnapshot> {
         let (slot, state) = self.resolve(row)?;
         let (counts, fingerprint) = (slot.counts(state), slot.fingerprint());
-        let group = self.groups.at(slot.group());
+        let group = self.groups.get_by_index(slot.group_index());
         let is_same = slot.has_same_row(state);
         group.filter(|_| is_same).map(|group| RowSnapshot {
             key: group.key_of(fingerprint),
@@ -249,12 +249,17 @@ impl Rows {
     /// Returns the group of `row`.
     pub(super) fn group_of(&self, row: RowRef) -> Option<GroupGuard> {
         let (slot, state) = self.resolve(row)?;
-        let group = self.groups.at(slot.group());
+        let group = self.groups.get_by_index(slot.group_index());
         group.filter(|_| slot.has_same_row(state))
     }
 
     /// Calls `visit` for the live rows in `slots` slots starting at `from`. Returns the next slot, or `None` at the end.
-    pub(super) fn visit_range(&self, from: u32, slots: u32, mut visit: impl FnMut(RowRef)) -> Option<u32> {
+    pub(super) fn visit_slot_range(
+        &self,
+        from: u32,
+        slots: u32,
+        mut visit: impl FnMut(RowRef),
+    ) -> Option<u32> {
         let end = self.slots.in_use();
         let to = from.saturating_add(slots).min(end);
         for slot in from..to {
@@ -266,14 +271,14 @@ impl Rows {
     }
 
     /// Returns the registry of groups.
-    pub(super) fn groups(&self) -> &Groups {
+    pub(super) fn groups(&self) -> &RowGroups {
         &self.groups
     }
 
     /// Returns the filter of clients that were reset.
     #[inline]
-    pub(super) fn resets(&self) -> &ResetFilter {
-        &self.resets
+    pub(super) fn reset_filter(&self) -> &ResetFilter {
+        &self.reset_filter
     }
 
     /// Returns the maximum number of rows.
@@ -292,8 +297,8 @@ impl Rows {
     }
 
     /// Returns the number of token bucket levels evicted since startup before their bucket was full.
-    pub(super) fn levels_evicted(&self) -> u64 {
-        self.levels_evicted.load(Relaxed)
+    pub(super) fn evicted_level_count(&self) -> u64 {
+        self.evicted_level_count.load(Relaxed)
     }
 
     pub(super) fn capacity_losses(&self) -> &CapacityLosses {
@@ -335,13 +340,13 @@ impl Rows {
 
     /// Returns whether rows of `group` may receive tokens, which requires that no row with tokens has been removed. Also pins
     /// the group's rows until its window ends.
-    pub(super) fn may_have_tokens(&self, group: &Group) -> bool {
-        group.mark_bounded();
-        group.window.end.0 > self.token_cutoff_ms.load(SeqCst)
+    pub(super) fn may_have_tokens(&self, group: &RowGroup) -> bool {
+        group.mark_bounded_mode();
+        group.window.end.0 > self.token_window_cutoff_ms.load(SeqCst)
     }
 
     /// Raises the allowance of `row` to `to`, unless its window is over.
-    pub(super) fn raise_allowance(&self, row: RowRef, to: u64) {
+    pub(super) fn raise_token_allowance(&self, row: RowRef, to: u64) {
         if let Some(slot) = self.slot_of(row)
             && let Some(group) = self.group_of(row)
             && self.may_have_tokens(&group)
@@ -357,11 +362,11 @@ impl Rows {
     #[cold]
     pub(super) fn insert<'a>(
         &'a self,
-        group: &'a Group,
+        group: &'a RowGroup,
         fingerprint: u128,
         now: UnixMillis,
     ) -> Result<Insertion<'a>, InsertError> {
-        if group.counts_resets() && !self.resets.has_room_for_peers() {
+        if group.is_for_client_resets() && !self.reset_filter.has_room_for_peer_reset() {
             self.capacity_losses.add(CapacityLoss::CounterRejected, 1);
             return Err(InsertError::Full);
         }
@@ -377,7 +382,7 @@ impl Rows {
                 group.release_row();
                 break;
             };
-            self.slots[slot].prepare(fingerprint, group.index());
+            self.slots[slot].prepare_new_row(fingerprint, group.index());
             let position = self.add_to_index(group, buckets, slot, now);
             if let Some(position) = position
                 && self.wins_insert_race(buckets, fingerprint, position)
@@ -392,7 +397,7 @@ impl Rows {
                 }));
             }
             if let Some(position) = position {
-                self.index.clear(position);
+                self.index.clear_entry(position);
             }
             self.free_slot(slot);
             group.release_row();
@@ -408,7 +413,7 @@ impl Rows {
     fn wins_insert_race(&self, buckets: BucketPair, fingerprint: u128, mine: EntryPosition) -> bool {
         let mut backoff = Backoff::default();
         'scan: loop {
-            for (position, entry) in self.index.candidates(buckets) {
+            for (position, entry) in self.index.entries_matching_tag(buckets) {
                 if position == mine {
                     continue;
                 }
@@ -430,7 +435,7 @@ impl Rows {
     /// Takes a slot for a new row, at its home if possible. In a full table, this evicts another row.
     fn allocate_slot(
         &self,
-        group: &Group,
+        group: &RowGroup,
         fingerprint: u128,
         buckets: BucketPair,
         now: UnixMillis,
@@ -438,7 +443,7 @@ impl Rows {
         let one_more = |live: u32| (live < self.rows_max).then(|| live + 1);
         let counted = self.live_count.fetch_update(Relaxed, Relaxed, one_more);
         match counted {
-            Ok(live) => self.slots.grow_range(live),
+            Ok(live) => self.slots.grow_active_range(live),
             Err(_) if self.make_room(group, buckets, now) => {}
             Err(_) => return None,
         }
@@ -447,7 +452,7 @@ impl Rows {
             return None;
         };
         if counted.is_err() {
-            self.slots[slot].record_insert(self.evicted_count());
+            self.slots[slot].record_evictions_at_insert(self.evicted_count());
         }
         Some(slot)
     }
@@ -461,13 +466,13 @@ impl Rows {
     /// Adds `slot` to the index as pending, evicting a row if both of its buckets are full.
     fn add_to_index(
         &self,
-        group: &Group,
+        group: &RowGroup,
         buckets: BucketPair,
         slot: u32,
         now: UnixMillis,
     ) -> Option<EntryPosition> {
         for _ in 0..INSERT_RETRIES_MAX {
-            let position = self.index.insert(buckets, slot);
+            let position = self.index.insert_pending(buckets, slot);
             if position.is_some() || !self.make_room_in_index(group, buckets, now) {
                 return position;
             }
@@ -477,7 +482,7 @@ impl Rows {
 
     /// Removes the row of `group` in `slot`. Returns false if its state is no longer `state`. On success, the caller owns the
     /// slot and must call [`Rows::free_slot`].
-    fn remove(&self, slot: u32, state: SlotState, group: &Group, keeps_count: bool) -> bool {
+    fn remove(&self, slot: u32, state: SlotState, group: &RowGroup, keeps_count: bool) -> bool {
         let row = &self.slots[slot];
         let fingerprint = row.fingerprint();
         let buckets = self.index.buckets_of(fingerprint);
@@ -487,29 +492,29 @@ impl Rows {
             return false;
         };
         let counts = row.counts(state);
-        if group.is_bounded() {
+        if group.has_bounded_mode_rows() {
             // From now on, rows of this window that had tokens may be missing.
-            self.token_cutoff_ms.fetch_max(group.window.end.0, SeqCst);
+            self.token_window_cutoff_ms.fetch_max(group.window.end.0, SeqCst);
         }
         if !row.mark_dead(state) {
             return false;
         }
         if keeps_count && !group.record_evicted(fingerprint, counts) {
-            self.capacity_losses.add(CapacityLoss::CountMerged, 1);
+            self.capacity_losses.add(CapacityLoss::EvictedCountMerged, 1);
         }
-        if group.counts_resets() {
-            self.resets.remove(group.key_of(fingerprint));
+        if group.is_for_client_resets() {
+            self.reset_filter.remove(group.key_of(fingerprint));
         }
-        self.index.clear(position);
+        self.index.clear_entry(position);
         group.release_row();
         true
     }
 
     /// Removes `row`, unless a decision holds a reservation in it.
-    pub(super) fn forget(&self, row: RowRef) {
+    pub(super) fn remove_if_unreserved(&self, row: RowRef) {
         while let Some((slot, state)) = self.resolve(row) {
-            let group = self.groups.at(slot.group());
-            if state.pending() > 0 || !slot.has_same_row(state) {
+            let group = self.groups.get_by_index(slot.group_index());
+            if state.reserved_hits() > 0 || !slot.has_same_row(state) {
                 return;
             }
             let Some(group) = group else { return };
@@ -524,13 +529,14 @@ impl Rows {
     /// first.
     pub(super) fn retain_ended_windows(&self, ends: Option<Window>) {
         let (from, to) = ends.map_or((0, 0), |ends| (ends.start.0, ends.end.0));
-        self.retained_from.store(from, SeqCst);
-        self.retained_to.store(to, SeqCst);
+        self.retained_window_end_min.store(from, SeqCst);
+        self.retained_window_end_max.store(to, SeqCst);
     }
 
     /// Returns whether windows that ended at `end` are exempt from sweeps.
     pub(super) fn is_window_retained(&self, end: UnixMillis) -> bool {
-        (self.retained_from.load(SeqCst)..self.retained_to.load(SeqCst)).contains(&end.0)
+        (self.retained_window_end_min.load(SeqCst)..self.retained_window_end_max.load(SeqCst))
+            .contains(&end.0)
     }
 
     /// Scans the next `slots_max` slots, and removes the rows whose windows ended by `ended_before`. Returns their number. Each
@@ -542,8 +548,8 @@ impl Rows {
         let mut swept = 0;
         for index in (0..steps).map(|step| start.wrapping_add(step) % used) {
             if let Some(UnreservedRow { state, group, .. }) = self.unreserved_row(index)
-                && group.expiry() <= ended_before
-                && !self.is_window_retained(group.expiry())
+                && group.expires_at() <= ended_before
+                && !self.is_window_retained(group.expires_at())
                 && self.remove(index, state, &group, false)
             {
                 self.free_slot(index);
@@ -565,7 +571,7 @@ pub(super) enum Insertion<'a> {
 #[must_use = "others wait for it"]
 pub(super) struct PendingRow<'a> {
     rows: &'a Rows,
-    pub(super) group: &'a Group,
+    pub(super) group: &'a RowGroup,
     pub(super) key: KeyHash,
     slot: u32,
     buckets: BucketPair,
@@ -578,14 +584,14 @@ impl PendingRow<'_> {
         let slot = &self.rows.slots[self.slot];
         let row = RowRef {
             slot: self.slot,
-            epoch: slot.epoch(),
+            epoch: slot.reuse_epoch(),
         };
-        if self.group.counts_resets() {
-            self.rows.resets.add(self.key);
+        if self.group.is_for_client_resets() {
+            self.rows.reset_filter.add(self.key);
         }
-        let inherited = self.group.inherited_counts(slot.fingerprint());
-        slot.activate(Counts {
-            allowance: allowance.unwrap_or(0),
+        let inherited = self.group.counts_from_evicted_row(slot.fingerprint());
+        slot.mark_live(RowCounts {
+            token_allowance: allowance.unwrap_or(0),
             ..inherited
         });
         self.rows.index.confirm(self.position, self.buckets, self.slot);
@@ -597,7 +603,7 @@ impl PendingRow<'_> {
 pub(super) struct RowSnapshot {
     pub(super) group: GroupGuard,
     pub(super) key: KeyHash,
-    pub(super) counts: Counts,
+    pub(super) counts: RowCounts,
 }
 
 enum ProbeResult {
@@ -612,8 +618,8 @@ pub(crate) struct Backoff(u32);
 
 impl Backoff {
     pub(crate) fn wait(&mut self) {
-        const SPINS_MAX: u32 = 6;
-        if self.0 > SPINS_MAX {
+        const BACKOFF_SPIN_STEPS_MAX: u32 = 6;
+        if self.0 > BACKOFF_SPIN_STEPS_MAX {
             std::thread::yield_now();
             return;
         }

@@ -9,15 +9,15 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use weir_rules::KeyHash;
 
 /// The number of cells (4 KiB). With a hundred resets, one client in ten is a false positive.
-const CELLS: usize = 1024;
+const FILTER_CELL_COUNT: usize = 1024;
 /// The most active resets. Hundreds a day would indicate a script, and each one is exempt from eviction.
-const RESETS_MAX: u32 = 4096;
+const ACTIVE_RESETS_MAX: u32 = 4096;
 
 /// The number of active resets, in total and per cell, which the client's key selects.
 pub(crate) struct ResetFilter {
     active_resets: AtomicU32,
-    cells: Box<[AtomicU32]>,
-    capacity: u32,
+    reset_counts_by_cell: Box<[AtomicU32]>,
+    local_resets_max: u32,
 }
 
 impl ResetFilter {
@@ -25,20 +25,20 @@ impl ResetFilter {
     pub(crate) fn new(rows: u32) -> Self {
         Self {
             active_resets: AtomicU32::new(0),
-            cells: (0..CELLS).map(|_| AtomicU32::new(0)).collect(),
-            capacity: RESETS_MAX.min(rows / 8),
+            reset_counts_by_cell: (0..FILTER_CELL_COUNT).map(|_| AtomicU32::new(0)).collect(),
+            local_resets_max: ACTIVE_RESETS_MAX.min(rows / 8),
         }
     }
 
     /// Returns whether the client `key` may have been reset.
     #[inline]
     pub(crate) fn may_contain(&self, key: KeyHash) -> bool {
-        self.active_resets.load(Relaxed) > 0 && self.cell(key).load(Relaxed) > 0
+        self.active_resets.load(Relaxed) > 0 && self.reset_count_cell(key).load(Relaxed) > 0
     }
 
     #[inline]
-    fn cell(&self, key: KeyHash) -> &AtomicU32 {
-        &self.cells[key.0 as usize % CELLS]
+    fn reset_count_cell(&self, key: KeyHash) -> &AtomicU32 {
+        &self.reset_counts_by_cell[key.0 as usize % FILTER_CELL_COUNT]
     }
 
     /// Returns the number of active resets: one per client and window.
@@ -47,24 +47,24 @@ impl ResetFilter {
     }
 
     /// Returns whether operators may add `new` more resets.
-    pub(crate) fn has_room_for(&self, new: usize) -> bool {
-        new == 0 || self.active_resets() as usize + new <= self.capacity as usize
+    pub(crate) fn has_room_for_resets(&self, new: usize) -> bool {
+        new == 0 || self.active_resets() as usize + new <= self.local_resets_max as usize
     }
 
     /// Returns whether there is room for one more reset received from a peer.
-    pub(crate) fn has_room_for_peers(&self) -> bool {
-        self.active_resets.load(Relaxed) < self.capacity * 2
+    pub(crate) fn has_room_for_peer_reset(&self) -> bool {
+        self.active_resets.load(Relaxed) < self.local_resets_max * 2
     }
 
     /// Adds the reset row of `key`. Must be called before the row becomes visible.
     pub(crate) fn add(&self, key: KeyHash) {
-        self.cell(key).fetch_add(1, SeqCst);
+        self.reset_count_cell(key).fetch_add(1, SeqCst);
         self.active_resets.fetch_add(1, SeqCst);
     }
 
     /// Removes the reset row of `key`.
     pub(crate) fn remove(&self, key: KeyHash) {
         self.active_resets.fetch_sub(1, SeqCst);
-        self.cell(key).fetch_sub(1, SeqCst);
+        self.reset_count_cell(key).fetch_sub(1, SeqCst);
     }
 }

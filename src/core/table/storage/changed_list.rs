@@ -9,19 +9,19 @@ use std::sync::{Mutex, PoisonError};
 
 use super::slot_array::SlotArray;
 
-/// A link is [`UNLINKED`] (not listed), [`END_OF_LIST`] (last in the list), or the next slot's index plus [`INDEX_OFFSET`].
-const UNLINKED: u32 = 0;
+/// A link is [`NOT_IN_LIST`] (not listed), [`END_OF_LIST`] (last in the list), or the next slot's index plus [`LINK_INDEX_OFFSET`].
+const NOT_IN_LIST: u32 = 0;
 const END_OF_LIST: u32 = 1;
-const INDEX_OFFSET: u32 = 2;
+const LINK_INDEX_OFFSET: u32 = 2;
 
-pub(crate) struct ChangedList {
+pub(crate) struct ChangedSlotList {
     /// The head of the slots pushed since the gossip thread last took the list.
     pushed_head: AtomicU32,
     /// The head of the list that the gossip thread is draining. Request threads never lock it.
     draining_head: Mutex<u32>,
 }
 
-impl ChangedList {
+impl ChangedSlotList {
     pub(crate) fn new() -> Self {
         Self {
             pushed_head: AtomicU32::new(END_OF_LIST),
@@ -31,15 +31,15 @@ impl ChangedList {
 
     /// Adds the slot `index` to the list, unless it is already listed.
     ///
-    /// No change is lost: the caller changes `state` and then reads the link; [`ChangedList::pop`] unlinks and its caller then
+    /// No change is lost: the caller changes `state` and then reads the link; [`ChangedSlotList::pop`] unlinks and its caller then
     /// reads `state`. All four are SeqCst, so either the slot is seen as unlinked and is pushed again, or the consumer sees the
     /// change.
     #[inline]
     pub(crate) fn push(&self, slots: &SlotArray, index: u32) {
-        let link = slots[index].next_changed();
-        if link.load(SeqCst) != UNLINKED
+        let link = slots[index].changed_list_link();
+        if link.load(SeqCst) != NOT_IN_LIST
             || link
-                .compare_exchange(UNLINKED, END_OF_LIST, SeqCst, Relaxed)
+                .compare_exchange(NOT_IN_LIST, END_OF_LIST, SeqCst, Relaxed)
                 .is_err()
         {
             return;
@@ -49,7 +49,7 @@ impl ChangedList {
             link.store(head, Relaxed);
             match self
                 .pushed_head
-                .compare_exchange_weak(head, index + INDEX_OFFSET, Release, Relaxed)
+                .compare_exchange_weak(head, index + LINK_INDEX_OFFSET, Release, Relaxed)
             {
                 Ok(_) => return,
                 Err(now) => head = now,
@@ -64,10 +64,10 @@ impl ChangedList {
         if *head == END_OF_LIST {
             *head = self.pushed_head.swap(END_OF_LIST, AcqRel);
         }
-        let index = head.checked_sub(INDEX_OFFSET)?;
-        let link = slots[index].next_changed();
+        let index = head.checked_sub(LINK_INDEX_OFFSET)?;
+        let link = slots[index].changed_list_link();
         *head = link.load(Acquire);
-        link.store(UNLINKED, SeqCst);
+        link.store(NOT_IN_LIST, SeqCst);
         Some(index)
     }
 }

@@ -13,18 +13,18 @@ use super::slab::{Slab, Zeroable};
 const ENTRIES_PER_BUCKET: usize = 15;
 /// One bucket for this many rows of the group: 32 bytes per row. With three times as many keys as rows, one bucket in
 /// 2,000 overflows.
-const ROWS_PER_BUCKET: usize = 2;
+const GROUP_ROWS_PER_BUCKET: usize = 2;
 const BUCKETS_MIN: usize = 64;
 
 /// An entry is `count:16 | tag:16`, so entries are ordered by count, and zero is vacant.
 const TAG_BITS: u32 = 16;
 const TAG_MASK: u32 = (1 << TAG_BITS) - 1;
 /// Counts are floating-point numbers: exact below 2,048, and rounded up by at most 0.1% above.
-const FRACTION_BITS: u32 = 10;
+const COUNT_MANTISSA_BITS: u32 = 10;
 
 #[repr(C, align(64))]
 struct Bucket {
-    entries: [AtomicU32; ENTRIES_PER_BUCKET],
+    tagged_counts: [AtomicU32; ENTRIES_PER_BUCKET],
     /// The highest encoded count that has left `entries`.
     floor: AtomicU32,
 }
@@ -42,16 +42,16 @@ impl EvictedCounts {
     /// Returns an empty summary for a group of `rows` rows.
     pub(crate) fn new(rows: u32) -> Self {
         Self {
-            buckets: Slab::new((rows as usize / ROWS_PER_BUCKET).max(BUCKETS_MIN)),
+            buckets: Slab::new((rows as usize / GROUP_ROWS_PER_BUCKET).max(BUCKETS_MIN)),
         }
     }
 
     /// Records the `count` of an evicted row. Returns false if its bucket overflowed.
     pub(crate) fn record(&self, fingerprint: u128, count: u64) -> bool {
         let (bucket, tag) = self.bucket_and_tag(fingerprint);
-        let new = encode(count) << TAG_BITS | tag;
+        let new = compress_count(count) << TAG_BITS | tag;
         loop {
-            let entries = bucket.entries.iter().map(|word| (word.load(SeqCst), word));
+            let entries = bucket.tagged_counts.iter().map(|word| (word.load(SeqCst), word));
             let (old, word) = entries
                 .min_by_key(|(entry, _)| (!has_tag(*entry, tag), *entry))
                 .expect("a bucket has entries");
@@ -69,13 +69,13 @@ impl EvictedCounts {
     /// Returns the count of the key's own entry; zero if it has none.
     pub(crate) fn recorded_count(&self, fingerprint: u128) -> u64 {
         let (bucket, tag) = self.bucket_and_tag(fingerprint);
-        let entries = bucket.entries.iter().map(|word| word.load(SeqCst));
+        let entries = bucket.tagged_counts.iter().map(|word| word.load(SeqCst));
         let entry = entries.filter(|entry| has_tag(*entry, tag)).max();
         decode(entry.unwrap_or(0) >> TAG_BITS)
     }
 
     /// Returns at least the highest count that was ever recorded for the key.
-    pub(crate) fn upper_bound(&self, fingerprint: u128) -> u64 {
+    pub(crate) fn count_upper_bound(&self, fingerprint: u128) -> u64 {
         let recorded = self.recorded_count(fingerprint);
         recorded.max(decode(self.bucket_and_tag(fingerprint).0.floor.load(SeqCst)))
     }
@@ -103,14 +103,14 @@ fn has_tag(entry: u32, tag: u32) -> bool {
 
 /// Returns the 16-bit code of the smallest representable number that is at least `count`. Codes are ordered like counts.
 #[expect(clippy::cast_possible_truncation, reason = "at most 2,048")]
-fn encode(count: u64) -> u32 {
-    let exponent = (count | 1).ilog2().saturating_sub(FRACTION_BITS);
-    (exponent << FRACTION_BITS) + count.div_ceil(1 << exponent) as u32
+fn compress_count(count: u64) -> u32 {
+    let exponent = (count | 1).ilog2().saturating_sub(COUNT_MANTISSA_BITS);
+    (exponent << COUNT_MANTISSA_BITS) + count.div_ceil(1 << exponent) as u32
 }
 
 fn decode(code: u32) -> u64 {
-    let exponent = (code >> FRACTION_BITS).saturating_sub(1);
-    u64::from(code - (exponent << FRACTION_BITS)) << exponent
+    let exponent = (code >> COUNT_MANTISSA_BITS).saturating_sub(1);
+    u64::from(code - (exponent << COUNT_MANTISSA_BITS)) << exponent
 }
 
 #[cfg(test)]
@@ -118,16 +118,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::table::tests::key;
+    use crate::table::tests::nth_key_hash;
 
     proptest! {
         #[test]
         fn codes_keep_the_order_of_counts_and_round_up_by_a_thousandth(bits in 1..56_u32, random: u64) {
             let count = random >> (64 - bits);
-            let code = encode(count);
-            prop_assert!(code <= TAG_MASK && code <= encode(count + 1));
+            let code = compress_count(count);
+            prop_assert!(code <= TAG_MASK && code <= compress_count(count + 1));
             prop_assert!((count..=count + count / 1_024).contains(&decode(code)));
-            prop_assert_eq!(encode(decode(code)), code);
+            prop_assert_eq!(compress_count(decode(code)), code);
         }
 
         #[test]
@@ -136,10 +136,10 @@ mod tests {
         ) {
             let evicted = EvictedCounts::new(0);
             for (client, count) in &counts {
-                evicted.record(key(*client).0, *count);
+                evicted.record(nth_key_hash(*client).0, *count);
             }
             for (client, count) in counts {
-                prop_assert!(evicted.upper_bound(key(client).0) >= count);
+                prop_assert!(evicted.count_upper_bound(nth_key_hash(client).0) >= count);
             }
         }
     }
@@ -148,9 +148,10 @@ mod tests {
     fn new_keys_inherit_almost_nothing_from_three_times_as_many_keys_as_rows() {
         let evicted = EvictedCounts::new(10_000);
         for client in 0..30_000 {
-            evicted.record(key(client).0, 5);
+            evicted.record(nth_key_hash(client).0, 5);
         }
-        let inheriting = (30_000..130_000).filter(|client| evicted.upper_bound(key(*client).0) > 0);
+        let inheriting =
+            (30_000..130_000).filter(|client| evicted.count_upper_bound(nth_key_hash(*client).0) > 0);
         assert!(inheriting.count() < 200);
     }
 }

@@ -11,67 +11,67 @@ use crossbeam_queue::SegQueue;
 use weir_rules::{CompanionKind, KeyHash, RuleId, UnixMillis, Window};
 
 use super::evicted_counts::EvictedCounts;
-use super::register_format::level_priority;
-use super::slot::{Counts, LOCAL_COUNT_MAX};
+use super::register_format::bucket_level_eviction_priority;
+use super::slot::{LOCAL_COUNT_MAX, RowCounts};
 
 /// The state shared by all rows of one (rule, window).
 #[derive(Debug)]
-pub(crate) struct Group {
+pub(crate) struct RowGroup {
     pub(crate) rule: RuleId,
     pub(crate) window: Window,
     /// The time at which the rows expire: the end of their window or, for sliding windows, of the next one.
-    expiry: AtomicU64,
+    expires_at: AtomicU64,
     index: u32,
-    salt: u128,
-    /// The number of rows that are live or being created, or [`CLOSED_ROW_COUNT`].
+    fingerprint_salt: u128,
+    /// The number of rows that are live or being created, or [`CLOSED_GROUP_SENTINEL`].
     row_count: AtomicU32,
     /// The counts of evicted rows, allocated by the first eviction.
     evicted_counts: OnceLock<EvictedCounts>,
     /// Whether the newest row was created in local mode.
     is_local_mode: AtomicBool,
-    is_bounded: AtomicBool,
+    has_bounded_mode_rows: AtomicBool,
 }
 
-const CLOSED_ROW_COUNT: u32 = u32::MAX;
+const CLOSED_GROUP_SENTINEL: u32 = u32::MAX;
 
-impl Group {
+impl RowGroup {
     fn new(rule: RuleId, window: Window, until: UnixMillis, index: u32) -> Self {
         Self {
             rule,
             window,
-            expiry: AtomicU64::new(until.0),
+            expires_at: AtomicU64::new(until.0),
             index,
-            salt: weir_rules::table_salt(rule, window),
+            fingerprint_salt: weir_rules::counter_table_salt(rule, window),
             row_count: AtomicU32::new(0),
             evicted_counts: OnceLock::new(),
             is_local_mode: AtomicBool::new(false),
             // Reset rows are pinned like bounded ones, so that they last as long as the counts that they reset.
-            is_bounded: AtomicBool::new(rule == RuleId::RESETS),
+            has_bounded_mode_rows: AtomicBool::new(rule == RuleId::RESETS),
         }
     }
 
-    pub(crate) fn expiry(&self) -> UnixMillis {
-        UnixMillis(self.expiry.load(Relaxed))
+    pub(crate) fn expires_at(&self) -> UnixMillis {
+        UnixMillis(self.expires_at.load(Relaxed))
     }
 
     pub(crate) fn extend_expiry(&self, until: UnixMillis) {
-        self.expiry.fetch_max(until.0, Relaxed);
+        self.expires_at.fetch_max(until.0, Relaxed);
     }
 
     /// Returns the fingerprint that identifies the row of `key` in the table. It is unique per row, because salts are 128-bit
     /// hashes of (rule, window) and keys are keyed hashes.
     #[inline]
     pub(crate) fn fingerprint(&self, key: KeyHash) -> u128 {
-        key.0 ^ self.salt
+        key.0 ^ self.fingerprint_salt
     }
 
-    /// Returns the salt that [`Group::fingerprint`] mixes into each key.
-    pub(crate) fn salt(&self) -> u128 {
-        self.salt
+    /// Returns the salt that [`RowGroup::fingerprint`] mixes into each key.
+    pub(crate) fn fingerprint_salt(&self) -> u128 {
+        self.fingerprint_salt
     }
 
     pub(crate) fn key_of(&self, fingerprint: u128) -> KeyHash {
-        KeyHash(fingerprint ^ self.salt)
+        KeyHash(fingerprint ^ self.fingerprint_salt)
     }
 
     pub(crate) fn index(&self) -> u32 {
@@ -82,16 +82,16 @@ impl Group {
     ///
     /// Outside of local mode they count as hits of peers, which are never replicated. Every node inherits them, so as
     /// own hits they would count once per node.
-    pub(crate) fn inherited_counts(&self, fingerprint: u128) -> Counts {
+    pub(crate) fn counts_from_evicted_row(&self, fingerprint: u128) -> RowCounts {
         let hits = self.evicted_counts.get().map_or(0, |evicted| {
             // Holds and refunds only make sense as a pair, so they are never taken from other keys.
             if self.rule.is_companion() {
                 evicted.recorded_count(fingerprint)
             } else {
-                evicted.upper_bound(fingerprint)
+                evicted.count_upper_bound(fingerprint)
             }
         });
-        let mut counts = Counts::default();
+        let mut counts = RowCounts::default();
         if self.is_local_mode.load(Relaxed) {
             counts.own = hits.min(LOCAL_COUNT_MAX);
         } else {
@@ -101,42 +101,42 @@ impl Group {
     }
 
     /// Records the `counts` of an evicted row. Returns false if other keys may inherit them.
-    pub(crate) fn record_evicted(&self, fingerprint: u128, counts: Counts) -> bool {
-        let hits = match self.rule.companion_kind() {
-            None | Some(CompanionKind::Holds | CompanionKind::Refunds)
+    pub(crate) fn record_evicted(&self, fingerprint: u128, counts: RowCounts) -> bool {
+        let hits = match self.rule.companion_row_kind() {
+            None | Some(CompanionKind::HeldHits | CompanionKind::Refunds)
                 if self.is_local_mode.load(Relaxed) =>
             {
                 counts.own
             }
-            None | Some(CompanionKind::Holds | CompanionKind::Refunds) => counts.total(),
+            None | Some(CompanionKind::HeldHits | CompanionKind::Refunds) => counts.total(),
             Some(_) => 0,
         };
         let evicted = || self.evicted_counts.get_or_init(|| EvictedCounts::new(self.len()));
         hits == 0 || evicted().record(fingerprint, hits)
     }
 
-    pub(crate) fn set_local(&self, is_local: bool) {
+    pub(crate) fn set_local_mode(&self, is_local: bool) {
         if self.is_local_mode.load(Relaxed) != is_local {
             self.is_local_mode.store(is_local, Relaxed);
         }
     }
 
     /// Pins the rows until the window ends, because some may have tokens. Must be called before any row receives tokens.
-    pub(crate) fn mark_bounded(&self) {
-        if !self.is_bounded() {
-            self.is_bounded.store(true, SeqCst);
+    pub(crate) fn mark_bounded_mode(&self) {
+        if !self.has_bounded_mode_rows() {
+            self.has_bounded_mode_rows.store(true, SeqCst);
         }
     }
 
-    pub(crate) fn is_bounded(&self) -> bool {
-        self.is_bounded.load(SeqCst)
+    pub(crate) fn has_bounded_mode_rows(&self) -> bool {
+        self.has_bounded_mode_rows.load(SeqCst)
     }
 
     /// Counts a row that is about to be created. Returns false if the group is closed.
     pub(crate) fn reserve_row(&self) -> bool {
         self.row_count
             .fetch_update(AcqRel, Acquire, |rows| {
-                (rows < CLOSED_ROW_COUNT - 1).then(|| rows + 1)
+                (rows < CLOSED_GROUP_SENTINEL - 1).then(|| rows + 1)
             })
             .is_ok()
     }
@@ -147,69 +147,69 @@ impl Group {
     }
 
     /// Closes the group permanently if it has no rows, so that its index can be reused. Returns whether it did.
-    fn close(&self) -> bool {
+    fn close_if_empty(&self) -> bool {
         self.row_count
-            .compare_exchange(0, CLOSED_ROW_COUNT, AcqRel, Acquire)
+            .compare_exchange(0, CLOSED_GROUP_SENTINEL, AcqRel, Acquire)
             .is_ok()
     }
 
     /// Returns the number of rows in the group.
     pub(crate) fn len(&self) -> u32 {
         Some(self.row_count.load(Acquire))
-            .filter(|rows| *rows != CLOSED_ROW_COUNT)
+            .filter(|rows| *rows != CLOSED_GROUP_SENTINEL)
             .unwrap_or(0)
     }
 
     /// Returns the priority of a row with these `counts`. The row with the lowest is evicted first.
-    pub(crate) fn eviction_priority(&self, counts: Counts, now: UnixMillis) -> u64 {
-        match self.rule.companion_kind() {
+    pub(crate) fn eviction_priority(&self, counts: RowCounts, now: UnixMillis) -> u64 {
+        match self.rule.companion_row_kind() {
             Some(CompanionKind::Ban | CompanionKind::Unban | CompanionKind::HoldGeneration) => u64::MAX,
             Some(CompanionKind::BucketLevel) => {
-                level_priority(self.window, counts.own.max(counts.peers.unsigned_abs()), now)
+                bucket_level_eviction_priority(self.window, counts.own.max(counts.peers.unsigned_abs()), now)
             }
             _ => counts.total(),
         }
     }
 
     /// Returns whether the group's rows count client resets.
-    pub(crate) fn counts_resets(&self) -> bool {
+    pub(crate) fn is_for_client_resets(&self) -> bool {
         self.rule == RuleId::RESETS
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.row_count.load(Acquire) == CLOSED_ROW_COUNT
+        self.row_count.load(Acquire) == CLOSED_GROUP_SENTINEL
     }
 }
 
 /// A borrowed reference to a group that does not touch its reference count.
-pub(crate) struct GroupGuard(Guard<Option<Arc<Group>>>);
+pub(crate) struct GroupGuard(Guard<Option<Arc<RowGroup>>>);
 
 impl Deref for GroupGuard {
-    type Target = Group;
+    type Target = RowGroup;
 
-    fn deref(&self) -> &Group {
+    fn deref(&self) -> &RowGroup {
         self.0.as_ref().expect("only made of a group that is there")
     }
 }
 
 /// The cause for creating a group. The last eighth of the groups is reserved for the decisions of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum GroupSource {
+pub(crate) enum GroupCreationCause {
     /// A decision of this node.
-    Request,
+    LocalRequest,
     /// A row received from a peer.
-    Peer,
+    PeerRow,
 }
 
-type Chunk = Box<[ArcSwapOption<Group>]>;
-type Shard = HashMap<(RuleId, Window), Arc<Group>>;
+type GroupIndexChunk = Box<[ArcSwapOption<RowGroup>]>;
+type GroupShard = HashMap<(RuleId, Window), Arc<RowGroup>>;
 
 /// All groups, by (rule, window) and by index. Reading takes no lock; a change swaps in a new copy of
 /// one shard.
-pub(crate) struct Groups {
-    shards: Box<[ArcSwap<Shard>]>,
+pub(crate) struct RowGroups {
+    shards: Box<[ArcSwap<GroupShard>]>,
     /// The groups by index, in chunks that are allocated on first use.
-    by_index: Box<[OnceLock<Chunk>]>,
+    by_index: Box<[OnceLock<GroupIndexChunk>]>,
     free_indices: SegQueue<u32>,
     next_index: AtomicU32,
     used_count: AtomicU32,
@@ -218,14 +218,16 @@ pub(crate) struct Groups {
 /// The most groups at once. A thousand rules of four windows each need 8,000 at a window boundary.
 pub(crate) const GROUPS_MAX: u32 = 1 << 15;
 /// The number of shards. A change copies one shard, so sharding keeps changes cheap with many rules.
-const SHARDS: usize = 64;
-const CHUNK_LEN: u32 = 256;
+const SHARD_COUNT: usize = 64;
+const GROUPS_PER_CHUNK: u32 = 256;
 
-impl Groups {
+impl RowGroups {
     pub(crate) fn new() -> Self {
         Self {
-            shards: (0..SHARDS).map(|_| ArcSwap::default()).collect(),
-            by_index: (0..GROUPS_MAX / CHUNK_LEN).map(|_| OnceLock::new()).collect(),
+            shards: (0..SHARD_COUNT).map(|_| ArcSwap::default()).collect(),
+            by_index: (0..GROUPS_MAX / GROUPS_PER_CHUNK)
+                .map(|_| OnceLock::new())
+                .collect(),
             free_indices: SegQueue::new(),
             next_index: AtomicU32::new(0),
             used_count: AtomicU32::new(0),
@@ -238,13 +240,13 @@ impl Groups {
 
     /// Returns the group with this index. If the caller read the index from a live row that is still live after this call, the
     /// result is that row's group, because a group with rows is never closed.
-    pub(crate) fn at(&self, index: u32) -> Option<GroupGuard> {
-        let chunk = self.by_index.get((index / CHUNK_LEN) as usize)?.get()?;
-        let group = chunk[(index % CHUNK_LEN) as usize].load();
+    pub(crate) fn get_by_index(&self, index: u32) -> Option<GroupGuard> {
+        let chunk = self.by_index.get((index / GROUPS_PER_CHUNK) as usize)?.get()?;
+        let group = chunk[(index % GROUPS_PER_CHUNK) as usize].load();
         group.is_some().then_some(GroupGuard(group))
     }
 
-    pub(crate) fn find(&self, rule: RuleId, window: Window) -> Option<Arc<Group>> {
+    pub(crate) fn find(&self, rule: RuleId, window: Window) -> Option<Arc<RowGroup>> {
         let shard = self.shard(rule).load();
         let group = shard.get(&(rule, window));
         group.filter(|group| !group.is_closed()).cloned()
@@ -256,16 +258,16 @@ impl Groups {
         &self,
         rule: RuleId,
         (window, until): (Window, UnixMillis),
-        claim: GroupSource,
+        claim: GroupCreationCause,
         now: UnixMillis,
-    ) -> Option<Arc<Group>> {
+    ) -> Option<Arc<RowGroup>> {
         if let Some(group) = self.find(rule, window) {
             return Some(group);
         }
-        self.purge(rule, now);
-        let group = Arc::new(Group::new(rule, window, until, self.take_index(claim)?));
+        self.purge_expired_in_rule_shard(rule, now);
+        let group = Arc::new(RowGroup::new(rule, window, until, self.allocate_index(claim)?));
         self.store_at(group.index, Some(Arc::clone(&group)));
-        let inserted = self.edit(rule, |shard| match shard.get(&(rule, window)) {
+        let inserted = self.edit_shard_of_rule(rule, |shard| match shard.get(&(rule, window)) {
             Some(other) if !other.is_closed() => Err(Arc::clone(other)),
             _ => {
                 let mut shard = shard.clone();
@@ -282,47 +284,48 @@ impl Groups {
         }
     }
 
-    pub(crate) fn for_each(&self, mut visit: impl FnMut(&Group)) {
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(&RowGroup)) {
         for shard in &self.shards {
             shard.load().values().for_each(|group| visit(group));
         }
     }
 
     /// Closes and removes all groups that have expired by `now` and have no rows.
-    pub(crate) fn purge_all(&self, now: UnixMillis) {
+    pub(crate) fn purge_all_expired(&self, now: UnixMillis) {
         for shard in &self.shards {
-            self.purge_shard(shard, now);
+            self.purge_expired_in_shard(shard, now);
         }
     }
 
-    fn purge(&self, rule: RuleId, now: UnixMillis) {
-        self.purge_shard(self.shard(rule), now);
+    fn purge_expired_in_rule_shard(&self, rule: RuleId, now: UnixMillis) {
+        self.purge_expired_in_shard(self.shard(rule), now);
     }
 
-    fn purge_shard(&self, shard: &ArcSwap<Shard>, now: UnixMillis) {
-        let is_expired = |group: &Group| group.is_closed() || (group.expiry() <= now && group.close());
+    fn purge_expired_in_shard(&self, shard: &ArcSwap<GroupShard>, now: UnixMillis) {
+        let is_expired =
+            |group: &RowGroup| group.is_closed() || (group.expires_at() <= now && group.close_if_empty());
         if !shard.load().values().any(|group| is_expired(group)) {
             return;
         }
         let _ = self.edit_shard(shard, |current| {
             let entries = current.iter().map(|(key, group)| (*key, Arc::clone(group)));
-            let (gone, kept): (Shard, Shard) = entries.partition(|(_, group)| is_expired(group));
+            let (gone, kept): (GroupShard, GroupShard) = entries.partition(|(_, group)| is_expired(group));
             Ok((kept, gone.into_values().collect::<Vec<_>>()))
         });
     }
 
-    fn edit<F>(&self, rule: RuleId, change: F) -> Result<(), Arc<Group>>
+    fn edit_shard_of_rule<F>(&self, rule: RuleId, change: F) -> Result<(), Arc<RowGroup>>
     where
-        F: Fn(&Shard) -> Result<(Shard, Vec<Arc<Group>>), Arc<Group>>,
+        F: Fn(&GroupShard) -> Result<(GroupShard, Vec<Arc<RowGroup>>), Arc<RowGroup>>,
     {
         self.edit_shard(self.shard(rule), change)
     }
 
     /// Replaces a shard with a changed copy, retrying on concurrent changes. The indices of the closed groups that the change
     /// removes are released exactly once, by the thread whose swap succeeds.
-    fn edit_shard<F>(&self, shard: &ArcSwap<Shard>, change: F) -> Result<(), Arc<Group>>
+    fn edit_shard<F>(&self, shard: &ArcSwap<GroupShard>, change: F) -> Result<(), Arc<RowGroup>>
     where
-        F: Fn(&Shard) -> Result<(Shard, Vec<Arc<Group>>), Arc<Group>>,
+        F: Fn(&GroupShard) -> Result<(GroupShard, Vec<Arc<RowGroup>>), Arc<RowGroup>>,
     {
         loop {
             let current = shard.load();
@@ -335,12 +338,12 @@ impl Groups {
         }
     }
 
-    fn shard(&self, rule: RuleId) -> &ArcSwap<Shard> {
-        &self.shards[usize::try_from(rule.0 % SHARDS as u64).expect("below the number of shards")]
+    fn shard(&self, rule: RuleId) -> &ArcSwap<GroupShard> {
+        &self.shards[usize::try_from(rule.0 % SHARD_COUNT as u64).expect("below the number of shards")]
     }
 
-    fn take_index(&self, claim: GroupSource) -> Option<u32> {
-        let most = if claim == GroupSource::Peer {
+    fn allocate_index(&self, claim: GroupCreationCause) -> Option<u32> {
+        let most = if claim == GroupCreationCause::PeerRow {
             GROUPS_MAX / 8 * 7
         } else {
             GROUPS_MAX
@@ -360,10 +363,10 @@ impl Groups {
         }
     }
 
-    fn store_at(&self, index: u32, group: Option<Arc<Group>>) {
-        let chunk = self.by_index[(index / CHUNK_LEN) as usize]
-            .get_or_init(|| (0..CHUNK_LEN).map(|_| ArcSwapOption::empty()).collect());
-        chunk[(index % CHUNK_LEN) as usize].store(group);
+    fn store_at(&self, index: u32, group: Option<Arc<RowGroup>>) {
+        let chunk = self.by_index[(index / GROUPS_PER_CHUNK) as usize]
+            .get_or_init(|| (0..GROUPS_PER_CHUNK).map(|_| ArcSwapOption::empty()).collect());
+        chunk[(index % GROUPS_PER_CHUNK) as usize].store(group);
     }
 
     fn release_index(&self, index: u32) {

@@ -13,8 +13,8 @@ use super::slab::{Slab, Zeroable};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IndexEntry(u64);
 
-const PENDING_FLAG: u64 = 1 << 31;
-const SLOT_MASK: u64 = PENDING_FLAG - 1;
+const INSERT_PENDING_FLAG: u64 = 1 << 31;
+const SLOT_MASK: u64 = INSERT_PENDING_FLAG - 1;
 
 impl IndexEntry {
     fn new(tag: u32, slot: u32) -> Self {
@@ -27,7 +27,7 @@ impl IndexEntry {
 
     /// Returns whether the row is still being inserted.
     pub(crate) fn is_pending(self) -> bool {
-        self.0 & PENDING_FLAG != 0
+        self.0 & INSERT_PENDING_FLAG != 0
     }
 
     /// Returns the slot of the row. The entry must not be vacant.
@@ -35,7 +35,7 @@ impl IndexEntry {
         (self.0 & SLOT_MASK).wrapping_sub(1) as u32
     }
 
-    fn tag(self) -> u32 {
+    fn fingerprint_tag(self) -> u32 {
         (self.0 >> 32) as u32
     }
 }
@@ -54,22 +54,22 @@ unsafe impl Zeroable for Bucket {}
 /// The two index buckets that may hold a fingerprint, and its tag.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BucketPair {
-    buckets: [usize; 2],
-    tag: u32,
+    bucket_indices: [usize; 2],
+    fingerprint_tag: u32,
 }
 
 /// The position of an entry in the index. Of two concurrent insertions of one key, the lower position wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryPosition {
-    bucket: usize,
+    bucket_index: usize,
     entry_index: usize,
 }
 
-pub(crate) struct Index {
+pub(crate) struct RowIndex {
     buckets: Slab<Bucket>,
 }
 
-impl Index {
+impl RowIndex {
     /// Returns an index for `rows` rows, a quarter to half full. At two thirds, one row in 66,000 would find both of its
     /// buckets full, and cause an eviction below the capacity.
     pub(crate) fn new(rows: u32) -> Self {
@@ -87,38 +87,38 @@ impl Index {
         let first = fingerprint as u32 as usize & mask;
         let second = (fingerprint >> 32) as u32 as usize & mask;
         BucketPair {
-            buckets: [first, second],
-            tag: (fingerprint >> 96) as u32,
+            bucket_indices: [first, second],
+            fingerprint_tag: (fingerprint >> 96) as u32,
         }
     }
 
     /// Prefetches both buckets of `pair`.
     #[inline]
     pub(crate) fn prefetch(&self, pair: BucketPair) {
-        pair.buckets
+        pair.bucket_indices
             .into_iter()
             .for_each(|bucket| self.buckets.prefetch(bucket));
     }
 
     /// Returns the entries in `pair` that have its tag.
     #[inline]
-    pub(crate) fn candidates(
+    pub(crate) fn entries_matching_tag(
         &self,
         pair: BucketPair,
     ) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
         self.entries(pair)
-            .filter(move |(_, entry)| entry.tag() == pair.tag && !entry.is_vacant())
+            .filter(move |(_, entry)| entry.fingerprint_tag() == pair.fingerprint_tag && !entry.is_vacant())
     }
 
     /// Returns all entries of both buckets, including vacant ones.
     #[inline]
     pub(crate) fn entries(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
-        pair.buckets.into_iter().flat_map(move |bucket| {
+        pair.bucket_indices.into_iter().flat_map(move |bucket| {
             let entries = self.buckets[bucket].entries.iter().enumerate();
             entries.map(move |(way, entry)| {
                 (
                     EntryPosition {
-                        bucket,
+                        bucket_index: bucket,
                         entry_index: way,
                     },
                     IndexEntry(entry.load(SeqCst)),
@@ -128,13 +128,13 @@ impl Index {
     }
 
     /// Inserts a pending entry for `slot`. Returns `None` if both buckets are full.
-    pub(crate) fn insert(&self, pair: BucketPair, slot: u32) -> Option<EntryPosition> {
-        let entry = IndexEntry::new(pair.tag, slot).0 | PENDING_FLAG;
+    pub(crate) fn insert_pending(&self, pair: BucketPair, slot: u32) -> Option<EntryPosition> {
+        let entry = IndexEntry::new(pair.fingerprint_tag, slot).0 | INSERT_PENDING_FLAG;
         loop {
             let position = self.find_vacant(pair)?;
             // SeqCst: of two threads that insert the same fingerprint, one sees the other; see `rows/mod.rs`.
             if self
-                .at(position)
+                .entry_at(position)
                 .compare_exchange(0, entry, SeqCst, SeqCst)
                 .is_ok()
             {
@@ -145,18 +145,19 @@ impl Index {
 
     /// Makes the entry at `position` visible to lookups.
     pub(crate) fn confirm(&self, position: EntryPosition, pair: BucketPair, slot: u32) {
-        self.at(position).store(IndexEntry::new(pair.tag, slot).0, SeqCst);
+        self.entry_at(position)
+            .store(IndexEntry::new(pair.fingerprint_tag, slot).0, SeqCst);
     }
 
     /// Clears the entry at `position`. It must be this thread's pending entry, or that of a row that this thread marked dead.
-    pub(crate) fn clear(&self, position: EntryPosition) {
-        self.at(position).store(0, Release);
+    pub(crate) fn clear_entry(&self, position: EntryPosition) {
+        self.entry_at(position).store(0, Release);
     }
 
     /// Returns the position of the confirmed entry of `slot` in `pair`.
     pub(crate) fn position_of(&self, pair: BucketPair, slot: u32) -> Option<EntryPosition> {
-        let wanted = IndexEntry::new(pair.tag, slot);
-        self.candidates(pair)
+        let wanted = IndexEntry::new(pair.fingerprint_tag, slot);
+        self.entries_matching_tag(pair)
             .find(|(_, entry)| *entry == wanted)
             .map(|(position, _)| position)
     }
@@ -164,27 +165,27 @@ impl Index {
     /// Returns a vacant position: in the first bucket while that has spare entries, so that most lookups end there, and
     /// otherwise in the emptier bucket.
     fn find_vacant(&self, pair: BucketPair) -> Option<EntryPosition> {
-        const VACANT_MIN: usize = 2;
-        let mut vacant = pair.buckets.map(|bucket| {
+        const FIRST_BUCKET_VACANCIES_MIN: usize = 2;
+        let mut vacant = pair.bucket_indices.map(|bucket| {
             let entries = self.buckets[bucket].entries.iter();
             let vacant = entries.enumerate().filter(|(_, e)| e.load(SeqCst) == 0);
             let mut ways = vacant.map(|(way, _)| way);
             let first = ways.next();
             (
                 first.map(|way| EntryPosition {
-                    bucket,
+                    bucket_index: bucket,
                     entry_index: way,
                 }),
                 first.map_or(0, |_| 1 + ways.count()),
             )
         });
-        if vacant[0].1 <= VACANT_MIN && vacant[1].1 > vacant[0].1 {
+        if vacant[0].1 <= FIRST_BUCKET_VACANCIES_MIN && vacant[1].1 > vacant[0].1 {
             vacant.swap(0, 1);
         }
         vacant[0].0.or(vacant[1].0)
     }
 
-    fn at(&self, position: EntryPosition) -> &AtomicU64 {
-        &self.buckets[position.bucket].entries[position.entry_index]
+    fn entry_at(&self, position: EntryPosition) -> &AtomicU64 {
+        &self.buckets[position.bucket_index].entries[position.entry_index]
     }
 }

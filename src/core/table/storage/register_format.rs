@@ -7,40 +7,40 @@ use std::time::Duration;
 use weir_rules::{UnixMillis, Window};
 
 /// The number of length classes. Their lengths grow by a factor of four, from 64 seconds to 48 days.
-const LENGTH_CLASSES: usize = 9;
-const SHORTEST_CLASS_MS: u64 = 64_000;
+const WINDOW_LENGTH_CLASS_COUNT: usize = 9;
+const SHORTEST_WINDOW_LENGTH_MS: u64 = 64_000;
 
 /// A level is stored as `version:16 | time:24`. A version above zero begins an epoch, and encodes its start in units of 2⁻¹⁵ of
 /// the class's length. The upper half of the versions is for epochs that follow each other more quickly.
 pub(crate) const TIME_BITS: u32 = 24;
 pub(crate) const TIME_MAX: u64 = (1 << TIME_BITS) - 1;
-pub(crate) const VERSION_MAX: u64 = 0xffff;
-pub(crate) const EPOCH_BITS: u32 = 15;
+pub(crate) const LEVEL_VERSION_MAX: u64 = 0xffff;
+pub(crate) const LEVEL_EPOCH_START_BITS: u32 = 15;
 
 /// The scale of a level's eviction priority. A bucket fills in 1/8 to 1/2 of its window, so an empty one ranks like 8 to 32
 /// hits.
-const LEVEL_PRIORITY_SCALE: u64 = 64;
+const LEVEL_EVICTION_PRIORITY_SCALE: u64 = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct WindowLengthClass(usize);
 
 impl WindowLengthClass {
     pub(crate) fn covering(span: Duration) -> Self {
-        let mut classes = (0..LENGTH_CLASSES).map(Self);
-        let fits = |class: &Self| u128::from(class.millis()) >= span.as_millis();
-        classes.find(fits).unwrap_or(Self(LENGTH_CLASSES - 1))
+        let mut classes = (0..WINDOW_LENGTH_CLASS_COUNT).map(Self);
+        let fits = |class: &Self| u128::from(class.length_ms()) >= span.as_millis();
+        classes.find(fits).unwrap_or(Self(WINDOW_LENGTH_CLASS_COUNT - 1))
     }
 
-    pub(crate) fn millis(self) -> u64 {
-        SHORTEST_CLASS_MS << (2 * self.0)
+    pub(crate) fn length_ms(self) -> u64 {
+        SHORTEST_WINDOW_LENGTH_MS << (2 * self.0)
     }
 
     /// Returns the window to write to at `now`, and the one before it.
     pub(crate) fn windows(self, now: UnixMillis) -> [Window; 2] {
-        let start = now.0 - now.0 % self.millis();
-        [start, start.saturating_sub(self.millis())].map(|start| Window {
+        let start = now.0 - now.0 % self.length_ms();
+        [start, start.saturating_sub(self.length_ms())].map(|start| Window {
             start: UnixMillis(start),
-            end: UnixMillis(start.saturating_add(2 * self.millis())),
+            end: UnixMillis(start.saturating_add(2 * self.length_ms())),
         })
     }
 }
@@ -48,40 +48,40 @@ impl WindowLengthClass {
 /// The time until which each class may hold registers of one kind. Readers search all classes in use, so a ban survives a
 /// change of its duration, and a level survives a change of the burst.
 #[derive(Default)]
-pub(crate) struct LengthClassesInUse([AtomicU64; LENGTH_CLASSES]);
+pub(crate) struct LengthClassesInUse([AtomicU64; WINDOW_LENGTH_CLASS_COUNT]);
 
 impl LengthClassesInUse {
     /// Records that `window` has registers.
-    pub(crate) fn record(&self, window: Window) {
+    pub(crate) fn mark_in_use(&self, window: Window) {
         let class = WindowLengthClass::covering(window.end.since(window.start) / 2);
         self.0[class.0].fetch_max(window.end.0, Relaxed);
     }
 
-    pub(crate) fn is_in_use(&self, now: UnixMillis) -> bool {
-        self.in_use(now).next().is_some()
+    pub(crate) fn is_any_in_use(&self, now: UnixMillis) -> bool {
+        self.classes_in_use(now).next().is_some()
     }
 
-    pub(crate) fn in_use(&self, now: UnixMillis) -> impl Iterator<Item = WindowLengthClass> {
-        let in_use = (0..LENGTH_CLASSES).filter(move |class| self.0[*class].load(Relaxed) > now.0);
+    pub(crate) fn classes_in_use(&self, now: UnixMillis) -> impl Iterator<Item = WindowLengthClass> {
+        let in_use = (0..WINDOW_LENGTH_CLASS_COUNT).filter(move |class| self.0[*class].load(Relaxed) > now.0);
         in_use.map(WindowLengthClass)
     }
 
-    pub(crate) fn windows(&self, now: UnixMillis) -> impl Iterator<Item = Window> {
+    pub(crate) fn windows_in_use(&self, now: UnixMillis) -> impl Iterator<Item = Window> {
         // The clock of the node that wrote a ban may be ahead.
-        self.in_use(now).flat_map(move |class| {
-            let [next, _] = class.windows(UnixMillis(now.0.saturating_add(class.millis())));
+        self.classes_in_use(now).flat_map(move |class| {
+            let [next, _] = class.windows(UnixMillis(now.0.saturating_add(class.length_ms())));
             class.windows(now).into_iter().chain([next])
         })
     }
 }
 
 /// Returns the eviction priority of a level, comparable to a small count: the emptier the bucket, the higher.
-pub(crate) fn level_priority(window: Window, value: u64, now: UnixMillis) -> u64 {
-    let refill = level_full_at(window, value).0.saturating_sub(now.0);
-    (LEVEL_PRIORITY_SCALE * refill).div_ceil(window.end.0 - window.start.0)
+pub(crate) fn bucket_level_eviction_priority(window: Window, value: u64, now: UnixMillis) -> u64 {
+    let refill = bucket_full_at(window, value).0.saturating_sub(now.0);
+    (LEVEL_EVICTION_PRIORITY_SCALE * refill).div_ceil(window.end.0 - window.start.0)
 }
 
-pub(crate) fn level_full_at(window: Window, value: u64) -> UnixMillis {
+pub(crate) fn bucket_full_at(window: Window, value: u64) -> UnixMillis {
     // At most 24 and 35 bits.
     UnixMillis(window.start.0 + (((value & TIME_MAX) * (window.end.0 - window.start.0)) >> TIME_BITS))
 }

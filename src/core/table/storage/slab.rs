@@ -14,9 +14,9 @@ pub(crate) unsafe trait Zeroable: Sync + Send {}
 /// A fixed-size, zero-initialized array of `T`. The operating system maps its pages on first access, so a table sized for a
 /// million keys that sees ten thousand uses only the memory for ten thousand.
 pub(crate) struct Slab<T: Zeroable> {
-    base: NonNull<u8>,
+    allocation_start: NonNull<u8>,
     layout: Layout,
-    first: NonNull<T>,
+    first_element: NonNull<T>,
     len: usize,
 }
 
@@ -49,9 +49,9 @@ impl<T: Zeroable> Slab<T> {
         // so all of `first[..len]` lies within it.
         let first = unsafe { base.add(skip) }.cast::<T>();
         Self {
-            base,
+            allocation_start: base,
             layout,
-            first,
+            first_element: first,
             len,
         }
     }
@@ -64,7 +64,7 @@ impl<T: Zeroable> Deref for Slab<T> {
     fn deref(&self) -> &[T] {
         // SAFETY: `first` is aligned and points to `len` values within one live allocation (see `new`);
         // zero bytes are valid values of `T` (`Zeroable`); and only shared references are ever made.
-        unsafe { std::slice::from_raw_parts(self.first.as_ptr(), self.len) }
+        unsafe { std::slice::from_raw_parts(self.first_element.as_ptr(), self.len) }
     }
 }
 
@@ -72,7 +72,7 @@ impl<T: Zeroable> Deref for Slab<T> {
 impl<T: Zeroable> Drop for Slab<T> {
     fn drop(&mut self) {
         // SAFETY: allocated in `new` with this very layout, freed once, and `T` needs no drop.
-        unsafe { dealloc(self.base.as_ptr(), self.layout) };
+        unsafe { dealloc(self.allocation_start.as_ptr(), self.layout) };
     }
 }
 
@@ -81,7 +81,7 @@ impl<T: Zeroable> Slab<T> {
     /// miss costs as much as a cache miss.
     pub(crate) fn in_huge_pages(len: usize) -> Self {
         let slab = Self::new(len);
-        advise_huge_pages(slab.base, slab.layout.size());
+        advise_huge_pages(slab.allocation_start, slab.layout.size());
         slab
     }
 }
@@ -108,10 +108,10 @@ impl<T: Zeroable> Slab<T> {
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "std has no way to advise the kernel")]
 fn advise_huge_pages(base: NonNull<u8>, bytes: usize) {
-    const HUGE_PAGE: usize = 2 << 20;
+    const HUGE_PAGE_BYTES: usize = 2 << 20;
     // Advise only whole huge pages within the allocation, so that other memory is unaffected.
-    let skip = base.align_offset(HUGE_PAGE);
-    let whole = bytes.saturating_sub(skip) / HUGE_PAGE * HUGE_PAGE;
+    let skip = base.align_offset(HUGE_PAGE_BYTES);
+    let whole = bytes.saturating_sub(skip) / HUGE_PAGE_BYTES * HUGE_PAGE_BYTES;
     if whole > 0 {
         // SAFETY: the range lies within a live allocation, and the advice does not change its contents.
         unsafe { libc::madvise(base.add(skip).as_ptr().cast(), whole, libc::MADV_HUGEPAGE) };

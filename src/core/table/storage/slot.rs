@@ -44,7 +44,7 @@ pub(crate) struct SlotState(u64);
 const LOCAL_COUNT_SHIFT: u32 = 24;
 const RESERVED_HITS_SHIFT: u32 = 10;
 const RESERVED_HITS_MAX: u64 = 0x3fff;
-const LIVE_EPOCH_MASK: u64 = 0x3ff;
+const LIVE_AND_EPOCH_MASK: u64 = 0x3ff;
 const EPOCH_MASK: u32 = 0x1ff;
 const LIVE_FLAG: u64 = 1;
 /// The highest local count of a row. Each token transfer adds to `own`, so it can exceed the limit. Once it reaches this value,
@@ -59,7 +59,7 @@ const _: () = assert!(
 /// Returns the amount that `hits` add to `pending`. If they exceed the field, they reserve the whole row, which blocks all
 /// other decisions until this one ends.
 #[inline]
-fn reservation(hits: Hits) -> u64 {
+fn capped_reserved_hits(hits: Hits) -> u64 {
     u64::from(hits.get()).min(RESERVED_HITS_MAX)
 }
 
@@ -76,7 +76,7 @@ impl SlotState {
 
     /// Returns the hits reserved by unfinished decisions over several windows.
     #[inline]
-    pub(crate) fn pending(self) -> u64 {
+    pub(crate) fn reserved_hits(self) -> u64 {
         self.0 >> RESERVED_HITS_SHIFT & RESERVED_HITS_MAX
     }
 
@@ -87,7 +87,7 @@ impl SlotState {
 
     #[inline]
     fn is_same_row(self, other: Self) -> bool {
-        (self.0 ^ other.0) & LIVE_EPOCH_MASK == 0
+        (self.0 ^ other.0) & LIVE_AND_EPOCH_MASK == 0
     }
 }
 
@@ -95,20 +95,20 @@ impl SlotState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AdmitResult {
     /// The hits were counted or reserved. The counts include them.
-    Admitted(Counts),
+    Admitted(RowCounts),
     /// The hits exceed the limit.
-    Rejected(Counts),
+    Rejected(RowCounts),
     /// The hits fit the limit, but exceed this node's lease.
     NeedsLease,
     /// The hits would fit without the reservations of unfinished decisions.
-    Contended,
+    BlockedByReservations,
     /// The row was removed. The caller must look the key up again.
-    Gone,
+    RowRemoved,
 }
 
 /// The counts of a row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
+pub(crate) struct RowCounts {
     /// Hits of this node.
     pub(crate) own: u64,
     /// The known hits of peers; zero if counts are not shared. In bounded mode, the tokens that this node has granted are
@@ -117,9 +117,9 @@ pub(crate) struct Counts {
     /// The local hits that have been sent to peers.
     pub(crate) published_hits: u64,
     /// The upper bound of `own` in bounded mode.
-    pub(crate) allowance: u64,
+    pub(crate) token_allowance: u64,
     /// The explicit lease in gossip mode, packed; zero if there is none.
-    pub(crate) lease: u64,
+    pub(crate) packed_lease: u64,
 }
 
 /// Marks a lease in the `allowance` word: `leased:1 | others:14 | ceiling:40`.
@@ -144,21 +144,21 @@ fn unpack_lease(word: u64) -> Lease {
 
 /// Returns the allowance in an `allowance` word, or zero if the word holds a lease.
 #[inline]
-fn allowance_in(word: u64) -> u64 {
+fn unpack_allowance(word: u64) -> u64 {
     if word & LEASE_FLAG == 0 { word } else { 0 }
 }
 
-impl Counts {
+impl RowCounts {
     /// Returns the explicit lease, if there is one.
     #[inline]
-    pub(crate) fn lease(self) -> Option<Lease> {
-        (self.lease != 0).then_some(unpack_lease(self.lease))
+    pub(crate) fn packed_lease(self) -> Option<Lease> {
+        (self.packed_lease != 0).then_some(unpack_lease(self.packed_lease))
     }
 
     /// Returns these counts with the peers' hits raised to the total that the arbiter has reported.
     #[inline]
     pub(crate) fn with_arbiter_total(mut self) -> Self {
-        if let Some(lease) = self.lease() {
+        if let Some(lease) = self.packed_lease() {
             self.peers = self.peers.max(lease.peer_hits.cast_signed());
         }
         self
@@ -166,19 +166,25 @@ impl Counts {
 
     /// Returns the upper bound of `own` under this node's lease, in a cluster of `nodes`.
     pub(crate) fn lease_ceiling(self, room: u64, nodes: u64) -> u64 {
-        size::ceiling(self.lease(), self.peers.max(0).cast_unsigned(), room, nodes)
+        size::ceiling(
+            self.packed_lease(),
+            self.peers.max(0).cast_unsigned(),
+            room,
+            nodes,
+        )
     }
 
     /// Returns whether `count` local hits are well within an implicit lease.
     #[inline]
     pub(crate) fn is_far_from_limit(self, count: u64, room: u64, nodes: u64) -> bool {
-        self.lease == 0 && size::is_far_from_limit(count, self.peers.max(0).cast_unsigned(), room, nodes)
+        self.packed_lease == 0
+            && size::is_far_from_limit(count, self.peers.max(0).cast_unsigned(), room, nodes)
     }
 
     /// Returns the remaining tokens in bounded mode.
     #[inline]
-    pub(crate) fn tokens(self) -> u64 {
-        self.allowance.saturating_sub(self.own)
+    pub(crate) fn remaining_tokens(self) -> u64 {
+        self.token_allowance.saturating_sub(self.own)
     }
 
     /// Returns the hits of this node and its peers.
@@ -193,7 +199,7 @@ impl Counts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CountMode {
     /// Count immediately, for a decision that involves only this row.
-    Count,
+    Immediate,
     /// Reserve the hits, to be committed or released once the decision's other rows are checked.
     Reserve,
 }
@@ -205,15 +211,15 @@ pub(crate) struct Slot {
     state: AtomicU64,
     fingerprint_low: AtomicU64,
     fingerprint_high: AtomicU64,
-    peers: AtomicU64,
-    published: AtomicU64,
-    allowance: AtomicU64,
-    group: AtomicU32,
-    epoch: AtomicU32,
-    /// Nonzero while the slot holds a row or a thread is preparing one. [`Slot::record_insert`] stores an eviction count here.
-    claim: AtomicU32,
+    tagged_peer_hits: AtomicU64,
+    tagged_published_hits: AtomicU64,
+    tagged_allowance_or_lease: AtomicU64,
+    group_index: AtomicU32,
+    reuse_epoch: AtomicU32,
+    /// Nonzero while the slot holds a row or a thread is preparing one. [`Slot::record_evictions_at_insert`] stores an eviction count here.
+    claim_marker: AtomicU32,
     /// The link of the list of changed rows; see `changed_list.rs`.
-    next_changed: AtomicU32,
+    changed_list_link: AtomicU32,
 }
 
 const _: () = assert!(size_of::<Slot>() == 64, "one cache line a row");
@@ -224,9 +230,9 @@ unsafe impl Zeroable for Slot {}
 
 /// `published` holds the time of the last hit of a sliding window above its count.
 const LAST_HIT_SHIFT: u32 = 64 - LOCAL_COUNT_SHIFT;
-pub(crate) const LAST_HIT_MAX: u64 = TAGGED_VALUE_MAX >> LAST_HIT_SHIFT;
+pub(crate) const LAST_HIT_OFFSET_MAX: u64 = TAGGED_VALUE_MAX >> LAST_HIT_SHIFT;
 
-/// The flag that marks an eviction count in `Slot::claim`.
+/// The flag that marks an eviction count in `Slot::claim_marker`.
 const EVICTION_COUNT_FLAG: u32 = 1 << 31;
 
 const EPOCH_TAG_SHIFT: u32 = 55;
@@ -252,14 +258,14 @@ fn tag_with_epoch(epoch: u32, count: u64) -> u64 {
 impl Slot {
     #[inline]
     pub(crate) fn state(&self) -> SlotState {
-        // SeqCst for the list of changed rows: see `ChangedList::push`.
+        // SeqCst for the list of changed rows: see `ChangedSlotList::push`.
         SlotState(self.state.load(SeqCst))
     }
 
     /// Returns the link of the list of changed rows. It belongs to the slot, not to its current row.
     #[inline]
-    pub(crate) fn next_changed(&self) -> &AtomicU32 {
-        &self.next_changed
+    pub(crate) fn changed_list_link(&self) -> &AtomicU32 {
+        &self.changed_list_link
     }
 
     /// Returns whether the slot holds, or is about to hold, the row of `fingerprint`.
@@ -274,13 +280,13 @@ impl Slot {
         u128::from(self.fingerprint_high.load(Acquire)) << 64 | u128::from(low)
     }
 
-    pub(crate) fn group(&self) -> u32 {
-        self.group.load(Acquire)
+    pub(crate) fn group_index(&self) -> u32 {
+        self.group_index.load(Acquire)
     }
 
     #[inline]
-    pub(crate) fn epoch(&self) -> u32 {
-        self.epoch.load(Acquire)
+    pub(crate) fn reuse_epoch(&self) -> u32 {
+        self.reuse_epoch.load(Acquire)
     }
 
     /// Returns whether the row that `before` was read from is still live in this slot (rule 3 of the module documentation).
@@ -290,22 +296,23 @@ impl Slot {
     }
 
     #[inline]
-    pub(crate) fn counts(&self, state: SlotState) -> Counts {
+    pub(crate) fn counts(&self, state: SlotState) -> RowCounts {
         // SeqCst, because a lease can be lowered: see "Leases" in the module documentation.
-        let word = self.allowance.load(SeqCst) & TAGGED_VALUE_MAX;
-        let allowance = allowance_in(word);
-        Counts {
+        let word = self.tagged_allowance_or_lease.load(SeqCst) & TAGGED_VALUE_MAX;
+        let allowance = unpack_allowance(word);
+        RowCounts {
             own: state.own(),
-            peers: decode_peer_sum(self.peers.load(Acquire)),
-            published_hits: self.published.load(Acquire) & LOCAL_COUNT_MAX,
-            allowance,
-            lease: word - allowance,
+            peers: decode_peer_sum(self.tagged_peer_hits.load(Acquire)),
+            published_hits: self.tagged_published_hits.load(Acquire) & LOCAL_COUNT_MAX,
+            token_allowance: allowance,
+            packed_lease: word - allowance,
         }
     }
 
     /// Claims the slot if it is vacant. Returns whether it did.
     pub(crate) fn try_claim(&self) -> bool {
-        self.claim.load(Relaxed) == 0 && self.claim.compare_exchange(0, 1, Acquire, Relaxed).is_ok()
+        self.claim_marker.load(Relaxed) == 0
+            && self.claim_marker.compare_exchange(0, 1, Acquire, Relaxed).is_ok()
     }
 
     /// Records that this thread claimed the slot in a full table, when the table's eviction count was `evictions`.
@@ -313,47 +320,48 @@ impl Slot {
         clippy::cast_possible_truncation,
         reason = "ages are differences of the low bits"
     )]
-    pub(crate) fn record_insert(&self, evictions: u64) {
-        self.claim.store(evictions as u32 | EVICTION_COUNT_FLAG, Relaxed);
+    pub(crate) fn record_evictions_at_insert(&self, evictions: u64) {
+        self.claim_marker
+            .store(evictions as u32 | EVICTION_COUNT_FLAG, Relaxed);
     }
 
-    /// Returns the evictions since [`Slot::record_insert`]; `None` if the table had room for the row.
+    /// Returns the evictions since [`Slot::record_evictions_at_insert`]; `None` if the table had room for the row.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "ages are differences of the low bits"
     )]
     pub(crate) fn evictions_since_insert(&self, evictions: u64) -> Option<u32> {
-        let inserted = self.claim.load(Relaxed);
+        let inserted = self.claim_marker.load(Relaxed);
         (inserted & EVICTION_COUNT_FLAG != 0)
             .then(|| (evictions as u32).wrapping_sub(inserted) & !EVICTION_COUNT_FLAG)
     }
 
     /// Releases a slot that this thread claimed, or whose row it removed.
     pub(crate) fn vacate(&self) {
-        self.claim.store(0, Release);
+        self.claim_marker.store(0, Release);
     }
 
     /// Prepares a slot that this thread claimed for a new row, which is not live yet.
-    pub(crate) fn prepare(&self, fingerprint: u128, group: u32) {
-        self.epoch
-            .store(self.epoch.load(Relaxed).wrapping_add(1), Release);
+    pub(crate) fn prepare_new_row(&self, fingerprint: u128, group: u32) {
+        self.reuse_epoch
+            .store(self.reuse_epoch.load(Relaxed).wrapping_add(1), Release);
         #[expect(clippy::cast_possible_truncation, reason = "the two halves")]
         {
             self.fingerprint_low.store(fingerprint as u64, Release);
             self.fingerprint_high.store((fingerprint >> 64) as u64, Release);
         }
-        self.group.store(group, Release);
+        self.group_index.store(group, Release);
     }
 
     /// Makes the prepared row live, with the initial counts `first`.
-    pub(crate) fn activate(&self, first: Counts) {
-        let epoch = self.epoch.load(Relaxed);
-        self.peers
+    pub(crate) fn mark_live(&self, first: RowCounts) {
+        let epoch = self.reuse_epoch.load(Relaxed);
+        self.tagged_peer_hits
             .store(tag_with_epoch(epoch, encode_peer_sum(first.peers)), Release);
-        self.published
+        self.tagged_published_hits
             .store(tag_with_epoch(epoch, first.published_hits), Release);
-        self.allowance.store(
-            tag_with_epoch(epoch, first.allowance.min(LOCAL_COUNT_MAX)),
+        self.tagged_allowance_or_lease.store(
+            tag_with_epoch(epoch, first.token_allowance.min(LOCAL_COUNT_MAX)),
             Release,
         );
         self.state.store(SlotState::new(first.own, epoch).0, SeqCst);
@@ -362,7 +370,7 @@ impl Slot {
     /// Marks the row dead. Returns false if its state is no longer `state`, or a decision holds a reservation.
     pub(crate) fn mark_dead(&self, state: SlotState) -> bool {
         state.is_live()
-            && state.pending() == 0
+            && state.reserved_hits() == 0
             && self
                 .state
                 .compare_exchange(state.0, state.0 & !LIVE_FLAG, SeqCst, Relaxed)
@@ -373,10 +381,10 @@ impl Slot {
     /// where the hits must also fit the lease. Bounded mode requires own + pending + hits ≤ allowance instead; there, own can
     /// exceed `limit`, because each token grant adds to it.
     #[inline(always)]
-    pub(crate) fn admit(&self, request: &RowRequest, counting: CountMode) -> AdmitResult {
+    pub(crate) fn admit(&self, request: &RowAdmitRequest, counting: CountMode) -> AdmitResult {
         let mut state = self.state();
         if !state.is_live() || !self.matches(request.fingerprint) {
-            return AdmitResult::Gone;
+            return AdmitResult::RowRemoved;
         }
         let hits = u64::from(request.hits.get());
         loop {
@@ -390,20 +398,20 @@ impl Slot {
                     counts = counts.with_arbiter_total();
                     (counts.total(), request.limit)
                 }
-                SyncMode::Bounded => (counts.own, counts.allowance),
+                SyncMode::Bounded => (counts.own, counts.token_allowance),
             };
-            let pending = state.pending();
+            let pending = state.reserved_hits();
             // No term comes near 2^63.
             if used + hits + pending > most || pending + hits > RESERVED_HITS_MAX && pending > 0 {
                 return if used + hits <= most {
-                    AdmitResult::Contended
+                    AdmitResult::BlockedByReservations
                 } else if self.has_same_row(state) {
                     AdmitResult::Rejected(counts)
                 } else {
-                    AdmitResult::Gone
+                    AdmitResult::RowRemoved
                 };
             }
-            let nodes = request.scope.nodes();
+            let nodes = request.lease_scope.node_count();
             if request.mode == SyncMode::Gossip
                 && nodes > 0
                 && !counts.is_far_from_limit(counts.own + pending + hits, most, nodes)
@@ -411,18 +419,18 @@ impl Slot {
                 let ceiling = counts.lease_ceiling(most, nodes);
                 if counts.own + pending + hits > ceiling {
                     return if counts.own + hits <= ceiling {
-                        AdmitResult::Contended
+                        AdmitResult::BlockedByReservations
                     } else if self.has_same_row(state) {
                         AdmitResult::NeedsLease
                     } else {
-                        AdmitResult::Gone
+                        AdmitResult::RowRemoved
                     };
                 }
             }
-            let added = if counting == CountMode::Count {
+            let added = if counting == CountMode::Immediate {
                 hits << LOCAL_COUNT_SHIFT
             } else {
-                reservation(request.hits) << RESERVED_HITS_SHIFT
+                capped_reserved_hits(request.hits) << RESERVED_HITS_SHIFT
             };
             match self
                 .state
@@ -433,15 +441,15 @@ impl Slot {
                     return AdmitResult::Admitted(counts);
                 }
                 Err(now) if state.is_same_row(SlotState(now)) => state = SlotState(now),
-                Err(_) => return AdmitResult::Gone,
+                Err(_) => return AdmitResult::RowRemoved,
             }
         }
     }
 
     /// Counts the `hits` reserved by [`CountMode::Reserve`]. The reservation has kept the row from being removed.
     #[inline]
-    pub(crate) fn commit(&self, hits: Hits) -> Counts {
-        let (pending, hits) = (reservation(hits), u64::from(hits.get()));
+    pub(crate) fn commit_reserved_hits(&self, hits: Hits) -> RowCounts {
+        let (pending, hits) = (capped_reserved_hits(hits), u64::from(hits.get()));
         // One addition moves the hits from `pending` to `own`, so every reader sees them exactly once.
         let before = SlotState(self.state.fetch_add(
             (hits << LOCAL_COUNT_SHIFT) - (pending << RESERVED_HITS_SHIFT),
@@ -454,24 +462,24 @@ impl Slot {
 
     /// Releases the reservation of `hits`.
     #[inline]
-    pub(crate) fn release(&self, hits: Hits) {
+    pub(crate) fn release_reserved_hits(&self, hits: Hits) {
         self.state
-            .fetch_sub(reservation(hits) << RESERVED_HITS_SHIFT, SeqCst);
+            .fetch_sub(capped_reserved_hits(hits) << RESERVED_HITS_SHIFT, SeqCst);
     }
 
     /// Takes up to `want` remaining tokens from the row of `epoch` for a grant, and returns their number; `None` if the row is
     /// gone. They count as consumed before the grant is sent.
     pub(crate) fn take_tokens(&self, epoch: u32, want: u64) -> Option<u64> {
         let mut state = self.state();
-        if !state.is_live() || self.epoch() != epoch {
+        if !state.is_live() || self.reuse_epoch() != epoch {
             return None;
         }
         loop {
-            let consumed = match state.pending() {
+            let consumed = match state.reserved_hits() {
                 RESERVED_HITS_MAX => u64::MAX,
                 pending => state.own() + pending,
             };
-            let allowance = self.counts(state).allowance;
+            let allowance = self.counts(state).token_allowance;
             let given = allowance.saturating_sub(consumed).min(want);
             if given == 0 {
                 return self.has_same_row(state).then_some(0);
@@ -491,14 +499,14 @@ impl Slot {
     }
 
     /// Adds `hits` to the local count of the row of `epoch`, even beyond its allowance.
-    pub(crate) fn consume(&self, epoch: u32, hits: u64) {
+    pub(crate) fn add_to_local_count(&self, epoch: u32, hits: u64) {
         self.update_local_count(epoch, |own| own.saturating_add(hits));
     }
 
     /// Applies `change` to the local count of the row of `epoch`. The count never decreases.
     fn update_local_count(&self, epoch: u32, change: impl Fn(u64) -> u64) {
         let mut state = self.state();
-        while state.is_live() && self.epoch() == epoch {
+        while state.is_live() && self.reuse_epoch() == epoch {
             let more = change(state.own())
                 .min(LOCAL_COUNT_MAX)
                 .saturating_sub(state.own());
@@ -512,15 +520,15 @@ impl Slot {
 
     /// Raises the allowance of the row of `epoch`.
     pub(crate) fn raise_allowance(&self, epoch: u32, to: u64) {
-        update_tagged(&self.allowance, epoch, |word| {
-            allowance_in(word).max(to.min(LOCAL_COUNT_MAX))
+        update_if_epoch_matches(&self.tagged_allowance_or_lease, epoch, |word| {
+            unpack_allowance(word).max(to.min(LOCAL_COUNT_MAX))
         });
     }
 
     /// Gives up the unused part of an explicit lease.
     pub(crate) fn revoke_lease(&self) {
-        let (epoch, own) = (self.epoch(), self.state().own());
-        update_tagged(&self.allowance, epoch, |word| {
+        let (epoch, own) = (self.reuse_epoch(), self.state().own());
+        update_if_epoch_matches(&self.tagged_allowance_or_lease, epoch, |word| {
             if word & LEASE_FLAG == 0 {
                 return word;
             }
@@ -533,18 +541,18 @@ impl Slot {
 
     /// Replaces the lease of the row of `epoch`.
     pub(crate) fn set_lease(&self, epoch: u32, lease: Lease) {
-        update_tagged(&self.allowance, epoch, |_| pack_lease(lease));
+        update_if_epoch_matches(&self.tagged_allowance_or_lease, epoch, |_| pack_lease(lease));
     }
 
     /// Replaces the peers' sum of the row of `epoch`, even with a lower value.
     pub(crate) fn set_peer_hits(&self, epoch: u32, sum: i64) {
-        update_tagged(&self.peers, epoch, |_| encode_peer_sum(sum));
+        update_if_epoch_matches(&self.tagged_peer_hits, epoch, |_| encode_peer_sum(sum));
     }
 
     /// Raises the peers' sum of the row of `epoch` to `sum`.
     pub(crate) fn raise_peer_hits(&self, epoch: u32, sum: u64) {
-        raise_tagged(
-            &self.peers,
+        raise_if_epoch_matches(
+            &self.tagged_peer_hits,
             epoch,
             encode_peer_sum(i64::try_from(sum).unwrap_or(i64::MAX)),
         );
@@ -553,39 +561,39 @@ impl Slot {
     /// Adds `hits` to the peers' sum of the row of `epoch`.
     pub(crate) fn add_peer_hits(&self, epoch: u32, hits: u64) {
         let hits = i64::try_from(hits).unwrap_or(i64::MAX);
-        update_tagged(&self.peers, epoch, |word| {
+        update_if_epoch_matches(&self.tagged_peer_hits, epoch, |word| {
             encode_peer_sum(decode_peer_sum(word).saturating_add(hits))
         });
     }
 
     /// Raises the published count of the row of `epoch` to `own`.
     pub(crate) fn raise_published_hits(&self, epoch: u32, own: u64) {
-        update_tagged(&self.published, epoch, |word| {
+        update_if_epoch_matches(&self.tagged_published_hits, epoch, |word| {
             word.max(word & !LOCAL_COUNT_MAX | own.min(LOCAL_COUNT_MAX))
         });
     }
 
-    /// Returns the time of the last hit, up to [`LAST_HIT_MAX`].
-    pub(crate) fn last_hit(&self) -> u64 {
-        self.published.load(Acquire) >> LAST_HIT_SHIFT & LAST_HIT_MAX
+    /// Returns the time of the last hit, up to [`LAST_HIT_OFFSET_MAX`].
+    pub(crate) fn last_hit_offset(&self) -> u64 {
+        self.tagged_published_hits.load(Acquire) >> LAST_HIT_SHIFT & LAST_HIT_OFFSET_MAX
     }
 
     /// Raises the time of the last hit. If the row was just evicted, its successor may carry one hit more.
-    pub(crate) fn raise_last_hit(&self, time: u64) {
-        let time = time.min(LAST_HIT_MAX) << LAST_HIT_SHIFT;
-        update_tagged(&self.published, self.epoch(), |word| {
+    pub(crate) fn raise_last_hit_offset(&self, time: u64) {
+        let time = time.min(LAST_HIT_OFFSET_MAX) << LAST_HIT_SHIFT;
+        update_if_epoch_matches(&self.tagged_published_hits, self.reuse_epoch(), |word| {
             word.max(time | word & LOCAL_COUNT_MAX)
         });
     }
 }
 
 /// Raises the value in a tagged `word` to `count`, if its tag matches `epoch`.
-fn raise_tagged(word: &AtomicU64, epoch: u32, count: u64) {
-    update_tagged(word, epoch, |known| known.max(count));
+fn raise_if_epoch_matches(word: &AtomicU64, epoch: u32, count: u64) {
+    update_if_epoch_matches(word, epoch, |known| known.max(count));
 }
 
 /// Applies `change` to the value in a tagged `word`, if its tag matches `epoch`.
-fn update_tagged(word: &AtomicU64, epoch: u32, change: impl Fn(u64) -> u64) {
+fn update_if_epoch_matches(word: &AtomicU64, epoch: u32, change: impl Fn(u64) -> u64) {
     let changed = |known: u64| {
         let wanted = tag_with_epoch(epoch, change(known & TAGGED_VALUE_MAX));
         (known >> EPOCH_TAG_SHIFT == wanted >> EPOCH_TAG_SHIFT && known != wanted).then_some(wanted)
@@ -596,7 +604,7 @@ fn update_tagged(word: &AtomicU64, epoch: u32, change: impl Fn(u64) -> u64) {
 
 /// A request to admit hits in one row.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RowRequest {
+pub(crate) struct RowAdmitRequest {
     /// The row's fingerprint, from [`super::group::Group::fingerprint`].
     pub(crate) fingerprint: u128,
     /// The hits to admit.
@@ -606,5 +614,5 @@ pub(crate) struct RowRequest {
     /// The sync mode, which selects the admission rule.
     pub(crate) mode: SyncMode,
     /// Whether leases apply, in gossip mode.
-    pub(crate) scope: LeaseScope,
+    pub(crate) lease_scope: LeaseScope,
 }

@@ -15,7 +15,7 @@ pub(crate) struct SlotArray {
     slots: Slab<Slot>,
     /// The number of slots in use: a power of two up to `base`, or all slots. It grows with the number of rows, so that few
     /// rows touch few pages.
-    slots_in_use: AtomicU32,
+    active_range_len: AtomicU32,
     /// The largest power of two that does not exceed the number of slots.
     power_of_two_len: u32,
     /// The fraction of rows, in units of 2^-16, whose home is beyond `base` once all slots are in use.
@@ -23,9 +23,9 @@ pub(crate) struct SlotArray {
 }
 
 /// The number of slots in use in a new table: 128 KiB.
-const SLOTS_IN_USE_MIN: u32 = 2048;
+const ACTIVE_RANGE_LEN_MIN: u32 = 2048;
 /// The most slots probed for a vacant one. At most four fifths are taken, so all probes fail once in 10^12.
-const PROBES_MAX: u32 = 128;
+const VACANT_SLOT_PROBES_MAX: u32 = 128;
 
 impl SlotArray {
     /// Allocates the slots for `rows` rows, which must be at most 2^29.
@@ -36,10 +36,10 @@ impl SlotArray {
         let extra_share = (u64::from(slots - base) << 16).div_ceil(u64::from(slots));
         Self {
             slots: Slab::in_huge_pages(slots as usize),
-            slots_in_use: AtomicU32::new(if base <= SLOTS_IN_USE_MIN {
+            active_range_len: AtomicU32::new(if base <= ACTIVE_RANGE_LEN_MIN {
                 slots
             } else {
-                SLOTS_IN_USE_MIN
+                ACTIVE_RANGE_LEN_MIN
             }),
             power_of_two_len: base,
             extra_slots_fraction: u16::try_from(extra_share).expect("less than half of 2^16"),
@@ -48,7 +48,7 @@ impl SlotArray {
 
     /// Returns the number of slots in use. Slots from this index on have never held a row.
     pub(crate) fn in_use(&self) -> u32 {
-        self.slots_in_use.load(SeqCst)
+        self.active_range_len.load(SeqCst)
     }
 
     /// Returns the slot at this index, if it exists.
@@ -64,17 +64,17 @@ impl SlotArray {
         reason = "bits that the index does not place by, and others"
     )]
     pub(crate) fn home_slots(&self, fingerprint: u128) -> [u32; 2] {
-        let range = self.slots_in_use.load(Relaxed);
+        let range = self.active_range_len.load(Relaxed);
         [
-            self.home(range, (fingerprint >> 64) as u32, (fingerprint >> 96) as u16),
-            self.home(range, (fingerprint >> 32) as u32, (fingerprint >> 112) as u16),
+            self.home_slot_index(range, (fingerprint >> 64) as u32, (fingerprint >> 96) as u16),
+            self.home_slot_index(range, (fingerprint >> 32) as u32, (fingerprint >> 112) as u16),
         ]
     }
 
     /// Selects a pair of slots within `range` from two parts of a fingerprint. All ranges but the last are powers of two. The
     /// extra slots of the last take a proportional share of the rows, so that most rows keep their home.
     #[inline]
-    fn home(&self, range: u32, word: u32, choice: u16) -> u32 {
+    fn home_slot_index(&self, range: u32, word: u32, choice: u16) -> u32 {
         let pairs = u64::from(range.max(self.power_of_two_len) - self.power_of_two_len) / 2;
         let beyond = self.power_of_two_len + ((u64::from(word) * pairs) >> 32) as u32 * 2;
         let within = word & (range.min(self.power_of_two_len) - 1) & !1;
@@ -91,7 +91,7 @@ impl SlotArray {
 
     /// Returns the live row of `fingerprint`, if it is in one of the two slots at `home`.
     #[inline]
-    pub(crate) fn find_at_home(&self, home: u32, fingerprint: u128) -> Option<(u32, SlotState)> {
+    pub(crate) fn find_in_home_slots(&self, home: u32, fingerprint: u128) -> Option<(u32, SlotState)> {
         // All loads are issued before any result is needed, so their cache misses overlap. The matching slot is unpredictable,
         // so a branch would be mispredicted and resolved only after a cache miss.
         let rows = [home, home + 1].map(|slot| &self[slot]);
@@ -109,7 +109,8 @@ impl SlotArray {
         let [home, second_home] = self.home_slots(fingerprint);
         let stride = (fingerprint >> 16) as u32 | 1;
         let range = self.in_use();
-        let scattered = (1..PROBES_MAX).map(|step| home.wrapping_add(step.wrapping_mul(stride)) % range);
+        let scattered =
+            (1..VACANT_SLOT_PROBES_MAX).map(|step| home.wrapping_add(step.wrapping_mul(stride)) % range);
         let homes = [home, home + 1, second_home, second_home + 1];
         let mut slots = homes.into_iter().chain(scattered);
         slots.find(|slot| self[*slot].try_claim())
@@ -118,8 +119,8 @@ impl SlotArray {
     /// Extends the range of slots in use once `live` rows fill half of it. Existing rows stay in their slots, and those whose
     /// home has moved are found through the index.
     #[expect(clippy::cast_possible_truncation, reason = "at most 2^30 slots")]
-    pub(crate) fn grow_range(&self, live: u32) {
-        let range = self.slots_in_use.load(Relaxed);
+    pub(crate) fn grow_active_range(&self, live: u32) {
+        let range = self.active_range_len.load(Relaxed);
         let all = self.slots.len() as u32;
         if live >= range / 2 && range < all {
             let wider = if range < self.power_of_two_len {
@@ -127,7 +128,7 @@ impl SlotArray {
             } else {
                 all
             };
-            self.slots_in_use.fetch_max(wider, SeqCst);
+            self.active_range_len.fetch_max(wider, SeqCst);
         }
     }
 }

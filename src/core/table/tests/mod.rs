@@ -12,9 +12,9 @@ use crdts::{CmRDT, CvRDT, Dot, GCounter};
 use proptest::prelude::*;
 use weir_rules::{Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
-use super::schedule::Schedule;
-use super::storage::group::Group;
-use super::storage::slot::Counts;
+use super::schedule::PolicySchedule;
+use super::storage::group::RowGroup;
+use super::storage::slot::RowCounts;
 use super::*;
 use crate::counters::Counters;
 use crate::lease::window::participants::LeaseScope;
@@ -22,7 +22,7 @@ use crate::lease::window::participants::LeaseScope;
 pub(super) const RULE: RuleId = RuleId(7);
 pub(super) const NOW: UnixMillis = UnixMillis(60_500);
 
-pub(super) fn window(start: u64) -> Window {
+pub(super) fn window_starting_at(start: u64) -> Window {
     Window {
         start: UnixMillis(start),
         end: UnixMillis(start + 1000),
@@ -30,56 +30,62 @@ pub(super) fn window(start: u64) -> Window {
 }
 
 /// Returns a well-mixed hash, like that of a real key.
-pub(super) fn key(n: u64) -> KeyHash {
-    let id = |domain| u128::from(weir_rules::table_salt(RuleId(domain), window(n)) as u64);
+pub(super) fn nth_key_hash(n: u64) -> KeyHash {
+    let id =
+        |domain| u128::from(weir_rules::counter_table_salt(RuleId(domain), window_starting_at(n)) as u64);
     KeyHash(id(1) << 64 | id(2))
 }
 
-pub(super) fn row_key(n: u64) -> RowKey {
+pub(super) fn nth_row_key(n: u64) -> RowKey {
     RowKey {
         rule: RULE,
-        window: window(60_000),
-        key: key(n),
+        window: window_starting_at(60_000),
+        key: nth_key_hash(n),
     }
 }
 
-pub(super) struct Table {
+pub(super) struct TestTable {
     pub(super) counters: Counters,
-    pub(super) group: Arc<Group>,
+    pub(super) group: Arc<RowGroup>,
 }
 
-impl Table {
+impl TestTable {
     pub(super) fn new(rows: u32) -> Self {
         let counters = Counters::new(rows);
         let group = counters
-            .group(RULE, window(60_000), GroupSource::Request, NOW)
+            .find_or_create_group(
+                RULE,
+                window_starting_at(60_000),
+                GroupCreationCause::LocalRequest,
+                NOW,
+            )
             .unwrap();
         Self { counters, group }
     }
 
-    fn offer(&self, n: u64, hits: u32, limit: u64) -> AdmitResult {
-        let fingerprint = self.group.fingerprint(key(n));
-        let ask = RowRequest {
+    fn try_admit(&self, n: u64, hits: u32, limit: u64) -> AdmitResult {
+        let fingerprint = self.group.fingerprint(nth_key_hash(n));
+        let ask = RowAdmitRequest {
             fingerprint,
             hits: Hits::try_new(hits).unwrap(),
             limit,
             mode: SyncMode::Gossip,
-            scope: LeaseScope::FREE,
+            lease_scope: LeaseScope::FREE,
         };
-        let offered = self.counters.admit(&self.group, &ask, CountMode::Count, NOW);
-        offered.map_or(AdmitResult::Gone, |(_, offer)| offer)
+        let offered = self.counters.admit(&self.group, &ask, CountMode::Immediate, NOW);
+        offered.map_or(AdmitResult::RowRemoved, |(_, offer)| offer)
     }
 
-    pub(super) fn view(&self, n: u64) -> Option<RowView> {
-        self.counters.view(self.counters.find(&row_key(n))?)
+    pub(super) fn row_view(&self, n: u64) -> Option<RowView> {
+        self.counters.view(self.counters.find(&nth_row_key(n))?)
     }
 }
 
-pub(super) fn schedules(limit: u64, mode: SyncMode) -> HashMap<RuleId, Schedule> {
-    HashMap::from([(RULE, Policy { limit, mode }.into())])
+pub(super) fn single_rule_schedules(limit: u64, mode: SyncMode) -> HashMap<RuleId, PolicySchedule> {
+    HashMap::from([(RULE, WindowPolicy { limit, mode }.into())])
 }
 
-fn admitted_counts(offer: AdmitResult) -> Option<Counts> {
+fn admitted_counts(offer: AdmitResult) -> Option<RowCounts> {
     match offer {
         AdmitResult::Admitted(counts) => Some(counts),
         _ => None,
@@ -88,21 +94,21 @@ fn admitted_counts(offer: AdmitResult) -> Option<Counts> {
 
 #[derive(Clone, Debug)]
 enum TableOp {
-    Offer { key: u64, hits: u32 },
-    StorePeers { key: u64, sum: u64 },
-    StorePublished { key: u64 },
-    Forget { key: u64 },
-    TakeChanged,
+    TryAdmit { key: u64, hits: u32 },
+    StorePeerHits { key: u64, sum: u64 },
+    StorePublishedHits { key: u64 },
+    RemoveRow { key: u64 },
+    TakeChangedRows,
 }
 
 fn any_table_op() -> impl Strategy<Value = TableOp> {
     let key = 0u64..40;
     prop_oneof![
-        6 => (key.clone(), 1u32..5).prop_map(|(key, hits)| TableOp::Offer { key, hits }),
-        2 => (key.clone(), 0u64..12).prop_map(|(key, sum)| TableOp::StorePeers { key, sum }),
-        1 => key.clone().prop_map(|key| TableOp::StorePublished { key }),
-        2 => key.prop_map(|key| TableOp::Forget { key }),
-        1 => Just(TableOp::TakeChanged),
+        6 => (key.clone(), 1u32..5).prop_map(|(key, hits)| TableOp::TryAdmit { key, hits }),
+        2 => (key.clone(), 0u64..12).prop_map(|(key, sum)| TableOp::StorePeerHits { key, sum }),
+        1 => key.clone().prop_map(|key| TableOp::StorePublishedHits { key }),
+        2 => key.prop_map(|key| TableOp::RemoveRow { key }),
+        1 => Just(TableOp::TakeChangedRows),
     ]
 }
 
@@ -111,38 +117,38 @@ proptest! {
     #[test]
     fn the_table_behaves_as_a_map_of_counts(ops in proptest::collection::vec(any_table_op(), 1..300)) {
         const LIMIT: u64 = 20;
-        let table = Table::new(64);
-        let mut model: HashMap<u64, Counts> = HashMap::new();
+        let table = TestTable::new(64);
+        let mut model: HashMap<u64, RowCounts> = HashMap::new();
         let mut dirty: HashSet<u64> = HashSet::new();
         for any_table_op in ops {
             match any_table_op {
-                TableOp::Offer { key, hits } => {
+                TableOp::TryAdmit { key, hits } => {
                     let row = model.entry(key).or_default();
                     let fits = row.total() + u64::from(hits) <= LIMIT;
-                    let answer = table.offer(key, hits, LIMIT);
+                    let answer = table.try_admit(key, hits, LIMIT);
                     if fits {
                         row.own += u64::from(hits);
                         dirty.insert(key);
-                        let slot = table.counters.find(&row_key(key)).unwrap().slot;
+                        let slot = table.counters.find(&nth_row_key(key)).unwrap().slot;
                         table.counters.mark_changed(slot);
                         prop_assert_eq!(answer, AdmitResult::Admitted(*row));
                     } else {
                         prop_assert_eq!(answer, AdmitResult::Rejected(*row));
                     }
                 }
-                TableOp::StorePeers { key, sum } => {
+                TableOp::StorePeerHits { key, sum } => {
                     let row = model.entry(key).or_default();
                     row.peers = row.peers.max(sum.cast_signed());
-                    table.counters.store_peers(table.counters.find_or_insert(&row_key(key), NOW).unwrap(), sum);
+                    table.counters.store_peers(table.counters.find_or_insert(&nth_row_key(key), NOW).unwrap(), sum);
                 }
-                TableOp::StorePublished { key } => {
+                TableOp::StorePublishedHits { key } => {
                     if let Some(row) = model.get_mut(&key) {
                         row.published_hits = row.own;
-                        table.counters.store_published(table.counters.find(&row_key(key)).unwrap(), row.own);
+                        table.counters.store_published(table.counters.find(&nth_row_key(key)).unwrap(), row.own);
                     }
                 }
-                TableOp::Forget { key } => {
-                    let row = table.counters.find(&row_key(key));
+                TableOp::RemoveRow { key } => {
+                    let row = table.counters.find(&nth_row_key(key));
                     prop_assert_eq!(row.is_some(), model.remove(&key).is_some());
                     dirty.remove(&key);
                     if let Some(row) = row {
@@ -152,22 +158,22 @@ proptest! {
                         table.counters.store_peers(row, 1_000_000);
                     }
                 }
-                TableOp::TakeChanged => {
+                TableOp::TakeChangedRows => {
                     let mut seen = HashSet::new();
                     while let Some(row) = table.counters.take_changed() {
                         prop_assert!(seen.insert(table.counters.view(row).unwrap().key.key), "handed out twice");
                     }
                     // A slot that changed hands while in the list may be handed out for its new row.
-                    prop_assert!(dirty.drain().all(|n| seen.contains(&key(n))));
+                    prop_assert!(dirty.drain().all(|n| seen.contains(&nth_key_hash(n))));
                 }
             }
         }
         let mut rows = HashMap::new();
         table.counters.for_each_live(|_, view| {
-            let counts = Counts { own: view.own, peers: view.peers.cast_signed(), published_hits: view.published, allowance: view.allowance, lease: 0 };
+            let counts = RowCounts { own: view.own, peers: view.peers.cast_signed(), published_hits: view.published, token_allowance: view.allowance, packed_lease: 0 };
             assert!(rows.insert(view.key.key, counts).is_none(), "two rows of one key");
         });
-        prop_assert_eq!(rows, model.into_iter().map(|(n, counts)| (key(n), counts)).collect());
+        prop_assert_eq!(rows, model.into_iter().map(|(n, counts)| (nth_key_hash(n), counts)).collect());
     }
 
     /// Whatever is evicted and comes back, no key is ever admitted beyond its limit.
@@ -176,14 +182,14 @@ proptest! {
         offers in proptest::collection::vec((0u64..2_000, 1u32..4), 1..4_000),
     ) {
         const LIMIT: u64 = 6;
-        let table = Table::new(64);
+        let table = TestTable::new(64);
         let mut admitted: HashMap<u64, u64> = HashMap::new();
         let mut highest: HashMap<u64, u64> = HashMap::new();
         for (n, hits) in offers {
-            if admitted_counts(table.offer(n, hits, LIMIT)).is_some() {
+            if admitted_counts(table.try_admit(n, hits, LIMIT)).is_some() {
                 *admitted.entry(n).or_default() += u64::from(hits);
             }
-            if let Some(view) = table.view(n) {
+            if let Some(view) = table.row_view(n) {
                 let before = highest.insert(n, view.total()).unwrap_or(0);
                 prop_assert!(view.total() >= before, "the count of {n} fell from {before} to {}", view.total());
                 prop_assert!(view.own <= admitted.get(&n).copied().unwrap_or(0), "an inherited count would be replicated");
@@ -198,12 +204,12 @@ proptest! {
     fn own_count_and_peers_sum_equal_a_gcounter(
         steps in proptest::collection::vec((0u8..4, 1u32..5, any::<bool>()), 1..100),
     ) {
-        let table = Table::new(64);
+        let table = TestTable::new(64);
         let mut merged: GCounter<u8> = GCounter::new();
         let mut rows: HashMap<u8, u64> = HashMap::new();
         for (replica, hits, merge) in steps {
             if replica == 0 {
-                assert!(admitted_counts(table.offer(1, hits, Limit::MAX)).is_some());
+                assert!(admitted_counts(table.try_admit(1, hits, Limit::MAX)).is_some());
                 merged.apply(merged.inc_many(0, u64::from(hits)));
             } else {
                 // A peer's row arrives: larger, or an old one once more.
@@ -213,10 +219,10 @@ proptest! {
                 other.apply(Dot::new(replica, told));
                 merged.merge(other);
                 *known = told.max(*known);
-                let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
+                let row = table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
                 table.counters.store_peers(row, rows.values().sum());
             }
-            let view = table.view(1).unwrap();
+            let view = table.row_view(1).unwrap();
             prop_assert_eq!(counter_value(&merged), u128::from(view.own + view.peers));
         }
     }
@@ -226,12 +232,12 @@ fn counter_value(counter: &GCounter<u8>) -> u128 {
     counter.read().to_string().parse().unwrap()
 }
 
-const THREADS: usize = 8;
+const THREAD_COUNT: usize = 8;
 
 pub(super) fn run_on_threads(work: impl Fn(usize) + Sync) {
-    let start = Barrier::new(THREADS);
+    let start = Barrier::new(THREAD_COUNT);
     thread::scope(|scope| {
-        for at in 0..THREADS {
+        for at in 0..THREAD_COUNT {
             let (start, work) = (&start, &work);
             scope.spawn(move || {
                 start.wait();
@@ -243,7 +249,7 @@ pub(super) fn run_on_threads(work: impl Fn(usize) + Sync) {
 
 #[test]
 fn eight_threads_that_make_one_key_make_one_row() {
-    let table = Table::new(8_192);
+    let table = TestTable::new(8_192);
     for n in 0..1_000 {
         race_on_one_key(&table, n);
     }
@@ -252,25 +258,25 @@ fn eight_threads_that_make_one_key_make_one_row() {
     let mut rows = HashSet::new();
     table.counters.for_each_live(|_, view| {
         assert!(rows.insert(view.key.key), "two rows of one key");
-        assert_eq!(view.own, THREADS as u64);
+        assert_eq!(view.own, THREAD_COUNT as u64);
     });
 }
 
-fn race_on_one_key(table: &Table, n: u64) {
-    run_on_threads(|_| assert!(admitted_counts(table.offer(n, 1, 100)).is_some()));
+fn race_on_one_key(table: &TestTable, n: u64) {
+    run_on_threads(|_| assert!(admitted_counts(table.try_admit(n, 1, 100)).is_some()));
 }
 
 #[test]
 fn under_eviction_by_eight_threads_no_key_passes_its_limit_and_the_index_stays_whole() {
     const LIMIT: u64 = 40;
     const KEYS: u64 = 300;
-    let table = Table::new(64);
+    let table = TestTable::new(64);
     let admitted: Vec<AtomicU64> = (0..KEYS).map(|_| AtomicU64::new(0)).collect();
     run_on_threads(|at| {
         // Some forget rows meanwhile that have counted nothing, as replication does.
         for step in 0..20_000u64 {
             let n = (step * 7 + at as u64 * 31 + step * step / 13) % KEYS;
-            if admitted_counts(table.offer(n, 1, LIMIT)).is_some() {
+            if admitted_counts(table.try_admit(n, 1, LIMIT)).is_some() {
                 admitted[n as usize].fetch_add(1, Relaxed);
             }
         }
@@ -292,7 +298,7 @@ fn under_eviction_by_eight_threads_no_key_passes_its_limit_and_the_index_stays_w
 
 #[test]
 fn no_change_is_lost_between_request_threads_and_the_taker() {
-    let table = Table::new(64);
+    let table = TestTable::new(64);
     let done = AtomicBool::new(false);
     let seen = thread::scope(|scope| {
         let taker = scope.spawn(|| {
@@ -310,17 +316,17 @@ fn no_change_is_lost_between_request_threads_and_the_taker() {
         });
         run_on_threads(|_| {
             for step in 0..20_000u64 {
-                let fingerprint = table.group.fingerprint(key(step % 16));
-                let ask = RowRequest {
+                let fingerprint = table.group.fingerprint(nth_key_hash(step % 16));
+                let ask = RowAdmitRequest {
                     fingerprint,
                     hits: Hits::ONE,
                     limit: Limit::MAX,
                     mode: SyncMode::Gossip,
-                    scope: LeaseScope::FREE,
+                    lease_scope: LeaseScope::FREE,
                 };
                 let (row, _) = table
                     .counters
-                    .admit(&table.group, &ask, CountMode::Count, NOW)
+                    .admit(&table.group, &ask, CountMode::Immediate, NOW)
                     .unwrap();
                 table.counters.mark_changed(row.slot);
             }
@@ -330,52 +336,54 @@ fn no_change_is_lost_between_request_threads_and_the_taker() {
     });
     assert_eq!(seen.len(), 16);
     assert!(
-        seen.values().all(|own| *own == 20_000 * THREADS as u64 / 16),
+        seen.values().all(|own| *own == 20_000 * THREAD_COUNT as u64 / 16),
         "{seen:?}"
     );
 }
 
 #[test]
 fn a_row_of_a_peer_evicts_a_small_count_and_its_key_continues_from_there() {
-    let table = Table::new(64);
+    let table = TestTable::new(64);
     for n in 0..64 {
-        assert!(admitted_counts(table.offer(n, if n < 32 { 9 } else { 2 }, 10)).is_some());
+        assert!(admitted_counts(table.try_admit(n, if n < 32 { 9 } else { 2 }, 10)).is_some());
     }
-    table.counters.find_or_insert(&row_key(64), NOW).unwrap();
-    let evicted = (0..64).find(|n| table.view(*n).is_none()).unwrap();
+    table.counters.find_or_insert(&nth_row_key(64), NOW).unwrap();
+    let evicted = (0..64).find(|n| table.row_view(*n).is_none()).unwrap();
     assert!(evicted >= 32);
-    assert_eq!(table.view(64).unwrap().total(), 0);
-    let counts = admitted_counts(table.offer(evicted, 1, 10)).unwrap();
+    assert_eq!(table.row_view(64).unwrap().total(), 0);
+    let counts = admitted_counts(table.try_admit(evicted, 1, 10)).unwrap();
     assert_eq!((counts.own, counts.total()), (1, 3));
     assert_eq!(table.counters.losses().total(CapacityLoss::CounterEvicted), 2);
 }
 
 #[test]
 fn in_local_mode_an_evicted_key_continues_from_its_own_count() {
-    let table = Table::new(64);
-    table.counters.set_schedules(schedules(10, SyncMode::Local));
+    let table = TestTable::new(64);
+    table
+        .counters
+        .set_schedules(single_rule_schedules(10, SyncMode::Local));
     for n in 0..200 {
-        assert!(admitted_counts(table.offer(n, 2, 10)).is_some());
+        assert!(admitted_counts(table.try_admit(n, 2, 10)).is_some());
         // As under `audit_local`.
         table
             .counters
-            .store_peers(table.counters.find(&row_key(n)).unwrap(), 7);
+            .store_peers(table.counters.find(&nth_row_key(n)).unwrap(), 7);
     }
     for n in 0..200 {
-        let row = table.counters.find_or_insert(&row_key(n), NOW).unwrap();
+        let row = table.counters.find_or_insert(&nth_row_key(n), NOW).unwrap();
         assert_eq!(table.counters.view(row).unwrap().own, 2);
     }
 }
 
 #[test]
 fn rows_of_ended_windows_make_room_without_a_loss() {
-    let table = Table::new(64);
+    let table = TestTable::new(64);
     for n in 0..64 {
-        assert!(admitted_counts(table.offer(n, 1, 10)).is_some());
+        assert!(admitted_counts(table.try_admit(n, 1, 10)).is_some());
     }
     let next = RowKey {
-        window: window(61_000),
-        ..row_key(64)
+        window: window_starting_at(61_000),
+        ..nth_row_key(64)
     };
     table
         .counters
@@ -389,20 +397,20 @@ fn rows_of_ended_windows_make_room_without_a_loss() {
 fn the_keys_of_one_rule_displace_no_row_of_a_smaller_rule() {
     let other = |n| RowKey {
         rule: RuleId(8),
-        ..row_key(n)
+        ..nth_row_key(n)
     };
     for (mode, rows_before) in [SyncMode::Gossip, SyncMode::Bounded]
         .into_iter()
         .flat_map(|mode| [(mode, 0), (mode, 100)])
     {
-        let table = Table::new(1_024);
-        table.counters.set_schedules(schedules(1_000, mode));
+        let table = TestTable::new(1_024);
+        table.counters.set_schedules(single_rule_schedules(1_000, mode));
         let insert = |clients: std::ops::Range<u64>| {
             for n in clients {
                 table.counters.find_or_insert(&other(n), NOW).unwrap();
             }
         };
-        let flood = |clients: std::ops::Range<u64>| clients.for_each(|n| _ = table.offer(n, 500, 1_000));
+        let flood = |clients: std::ops::Range<u64>| clients.for_each(|n| _ = table.try_admit(n, 500, 1_000));
         insert(0..rows_before);
         flood(0..10_000);
         insert(rows_before..rows_before + 10);
@@ -418,10 +426,10 @@ fn the_keys_of_one_rule_displace_no_row_of_a_smaller_rule() {
 #[test]
 fn the_table_holds_its_capacity_and_evicts_for_one_more() {
     for rows in [1_024, 2_730, 21_845] {
-        let table = Table::new(rows);
+        let table = TestTable::new(rows);
         for n in 0..=u64::from(rows) {
             assert_eq!(table.counters.stats().evicted, 0);
-            table.counters.find_or_insert(&row_key(n), NOW).unwrap();
+            table.counters.find_or_insert(&nth_row_key(n), NOW).unwrap();
         }
         assert_eq!(
             (table.counters.live_rows(), table.counters.stats().evicted),
@@ -435,14 +443,20 @@ fn a_window_beyond_the_bound_of_groups_is_refused_and_counted() {
     let counters = Counters::new(64);
     let group = |rule: u32, claim| {
         counters
-            .group(RuleId(rule.into()), window(60_000), claim, NOW)
+            .find_or_create_group(RuleId(rule.into()), window_starting_at(60_000), claim, NOW)
             .is_some()
     };
     let for_peers = super::storage::group::GROUPS_MAX / 8 * 7;
-    assert!((0..for_peers).all(|rule| group(rule, GroupSource::Peer)));
-    assert!(!group(for_peers, GroupSource::Peer));
-    assert!((for_peers..super::storage::group::GROUPS_MAX).all(|rule| group(rule, GroupSource::Request)));
-    assert!(!group(super::storage::group::GROUPS_MAX, GroupSource::Request));
+    assert!((0..for_peers).all(|rule| group(rule, GroupCreationCause::PeerRow)));
+    assert!(!group(for_peers, GroupCreationCause::PeerRow));
+    assert!(
+        (for_peers..super::storage::group::GROUPS_MAX)
+            .all(|rule| group(rule, GroupCreationCause::LocalRequest))
+    );
+    assert!(!group(
+        super::storage::group::GROUPS_MAX,
+        GroupCreationCause::LocalRequest
+    ));
     assert_eq!(counters.losses().total(CapacityLoss::WindowRejected), 2);
 }
 
@@ -453,9 +467,14 @@ fn ended_windows_are_swept_and_their_groups_serve_again() {
         .map(|second| {
             let now = UnixMillis(second * 1000);
             let group = counters
-                .group(RULE, window(now.0), GroupSource::Request, now)
+                .find_or_create_group(
+                    RULE,
+                    window_starting_at(now.0),
+                    GroupCreationCause::LocalRequest,
+                    now,
+                )
                 .unwrap();
-            let fingerprint = group.fingerprint(key(second));
+            let fingerprint = group.fingerprint(nth_key_hash(second));
             counters.locate_or_insert(&group, fingerprint, now).unwrap();
             group.index()
         })
@@ -470,8 +489,8 @@ fn a_node_without_traffic_still_lets_go_of_ended_groups() {
     let counters = Counters::new(64);
     for second in 0..u64::from(super::storage::group::GROUPS_MAX) {
         let key = RowKey {
-            window: window(second * 1000),
-            ..row_key(1)
+            window: window_starting_at(second * 1000),
+            ..nth_row_key(1)
         };
         let row = counters.find_or_insert(&key, key.window.start).unwrap();
         counters.forget(row);
@@ -481,12 +500,12 @@ fn a_node_without_traffic_still_lets_go_of_ended_groups() {
 
 #[test]
 fn rows_of_rules_unknown_here_are_kept_and_replicated() {
-    let table = Table::new(64);
-    let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
+    let table = TestTable::new(64);
+    let row = table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
     table.counters.store_peers(row, 5);
     let view = table.counters.view(row).unwrap();
     assert_eq!((view.limit, view.replicated, view.peers), (None, true, 5));
-    let schedule = |mode| schedules(9, mode);
+    let schedule = |mode| single_rule_schedules(9, mode);
     table.counters.set_schedules(schedule(SyncMode::Local));
     let view = table.counters.view(row).unwrap();
     assert_eq!((view.limit, view.replicated), (Some(9), false));
@@ -496,26 +515,33 @@ fn rows_of_rules_unknown_here_are_kept_and_replicated() {
 
 #[test]
 fn a_reservation_is_not_seen_as_counted_and_keeps_its_row() {
-    let table = Table::new(64);
-    let fingerprint = table.group.fingerprint(key(1));
-    let ask = RowRequest {
+    let table = TestTable::new(64);
+    let fingerprint = table.group.fingerprint(nth_key_hash(1));
+    let ask = RowAdmitRequest {
         fingerprint,
         hits: Hits::try_new(3).unwrap(),
         limit: 5,
         mode: SyncMode::Gossip,
-        scope: LeaseScope::FREE,
+        lease_scope: LeaseScope::FREE,
     };
     let (row, _) = table
         .counters
         .admit(&table.group, &ask, CountMode::Reserve, NOW)
         .unwrap();
-    assert_eq!(table.view(1).unwrap().own, 0);
-    assert_eq!(table.offer(1, 3, 5), AdmitResult::Contended);
-    assert_eq!(table.offer(1, 6, 5), AdmitResult::Rejected(Counts::default()));
-    table.counters.forget(table.counters.find(&row_key(1)).unwrap());
-    assert!(table.view(1).is_some(), "forgotten under a reservation");
-    assert_eq!(table.counters.commit(row.slot, ask.hits).own, 3);
-    assert_eq!(admitted_counts(table.offer(1, 2, 5)).unwrap().own, 5);
-    table.counters.forget(table.counters.find(&row_key(1)).unwrap());
-    assert!(table.view(1).is_none());
+    assert_eq!(table.row_view(1).unwrap().own, 0);
+    assert_eq!(table.try_admit(1, 3, 5), AdmitResult::BlockedByReservations);
+    assert_eq!(
+        table.try_admit(1, 6, 5),
+        AdmitResult::Rejected(RowCounts::default())
+    );
+    table
+        .counters
+        .forget(table.counters.find(&nth_row_key(1)).unwrap());
+    assert!(table.row_view(1).is_some(), "forgotten under a reservation");
+    assert_eq!(table.counters.commit_reserved_hits(row.slot, ask.hits).own, 3);
+    assert_eq!(admitted_counts(table.try_admit(1, 2, 5)).unwrap().own, 5);
+    table
+        .counters
+        .forget(table.counters.find(&nth_row_key(1)).unwrap());
+    assert!(table.row_view(1).is_none());
 }

@@ -7,10 +7,12 @@ use std::thread;
 
 use weir_rules::{Hits, KeyHash, RowKey, SyncMode, UnixMillis, Window};
 
-use super::tests::{NOW, Table, key, row_key, run_on_threads, schedules, window};
+use super::tests::{
+    NOW, TestTable, nth_key_hash, nth_row_key, run_on_threads, single_rule_schedules, window_starting_at,
+};
 use crate::bounded::share_source::Shares;
 use crate::lease::window::participants::LeaseScope;
-use crate::table::storage::slot::Counts;
+use crate::table::storage::slot::RowCounts;
 use crate::table::*;
 
 const LIMIT: u64 = 10_000;
@@ -29,38 +31,40 @@ impl Shares for UniformShare {
     }
 }
 
-fn bounded_table(rows: u32, share: u64) -> (Table, UniformShare) {
-    let table = Table::new(rows);
-    table.counters.set_schedules(schedules(LIMIT, SyncMode::Bounded));
+fn bounded_mode_table(rows: u32, share: u64) -> (TestTable, UniformShare) {
+    let table = TestTable::new(rows);
+    table
+        .counters
+        .set_schedules(single_rule_schedules(LIMIT, SyncMode::Bounded));
     let shares = UniformShare(Arc::new(AtomicU64::new(share)));
     table.counters.set_shares(Box::new(shares.clone()));
     (table, shares)
 }
 
-fn request(table: &Table, n: u64, hits: u32) -> RowRequest {
-    RowRequest {
-        fingerprint: table.group.fingerprint(key(n)),
+fn bounded_row_request(table: &TestTable, n: u64, hits: u32) -> RowAdmitRequest {
+    RowAdmitRequest {
+        fingerprint: table.group.fingerprint(nth_key_hash(n)),
         hits: Hits::try_new(hits).unwrap(),
         limit: LIMIT,
         mode: SyncMode::Bounded,
-        scope: LeaseScope::FREE,
+        lease_scope: LeaseScope::FREE,
     }
 }
 
-fn offer(table: &Table, n: u64, hits: u32) -> AdmitResult {
-    let request = request(table, n, hits);
+fn try_admit(table: &TestTable, n: u64, hits: u32) -> AdmitResult {
+    let request = bounded_row_request(table, n, hits);
     let offered = table
         .counters
-        .admit(&table.group, &request, CountMode::Count, NOW);
-    offered.map_or(AdmitResult::Gone, |(_, offer)| offer)
+        .admit(&table.group, &request, CountMode::Immediate, NOW);
+    offered.map_or(AdmitResult::RowRemoved, |(_, offer)| offer)
 }
 
-fn admits(table: &Table, n: u64, hits: u32) -> bool {
-    matches!(offer(table, n, hits), AdmitResult::Admitted(_))
+fn admits(table: &TestTable, n: u64, hits: u32) -> bool {
+    matches!(try_admit(table, n, hits), AdmitResult::Admitted(_))
 }
 
 /// Spends all remaining tokens of row `n`, and returns their number.
-fn drain_tokens(table: &Table, n: u64) -> u64 {
+fn drain_tokens(table: &TestTable, n: u64) -> u64 {
     std::iter::repeat_with(|| admits(table, n, 1))
         .take_while(|taken| *taken)
         .count() as u64
@@ -69,31 +73,31 @@ fn drain_tokens(table: &Table, n: u64) -> u64 {
 /// Totals kept independently of the table. Allowances are recorded before they rise, and consumption after it happens.
 #[derive(Default)]
 struct TokenTotals {
-    allowed: AtomicU64,
+    allowance: AtomicU64,
     spent: AtomicU64,
-    granted: AtomicU64,
-    is_done: AtomicBool,
+    granted_to_peers: AtomicU64,
+    is_allowance_final: AtomicBool,
 }
 
 impl TokenTotals {
     fn is_within_allowance(&self) -> bool {
-        let consumed = self.spent.load(SeqCst) + self.granted.load(SeqCst);
-        consumed <= self.allowed.load(SeqCst)
+        let consumed = self.spent.load(SeqCst) + self.granted_to_peers.load(SeqCst);
+        consumed <= self.allowance.load(SeqCst)
     }
 }
 
 /// Simulates a decision over several windows, in which another window denies every third request.
-fn reserve(table: &Table, ledger: &TokenTotals, step: u64) {
-    let request = request(table, 1, 2);
+fn reserve_then_commit_or_release(table: &TestTable, ledger: &TokenTotals, step: u64) {
+    let request = bounded_row_request(table, 1, 2);
     if let Ok((row, AdmitResult::Admitted(_))) =
         table
             .counters
             .admit(&table.group, &request, CountMode::Reserve, NOW)
     {
         if step.is_multiple_of(3) {
-            table.counters.release(row.slot, request.hits);
+            table.counters.release_reserved_hits(row.slot, request.hits);
         } else {
-            table.counters.commit(row.slot, request.hits);
+            table.counters.commit_reserved_hits(row.slot, request.hits);
             ledger.spent.fetch_add(2, SeqCst);
         }
     }
@@ -104,31 +108,31 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
     const RAISED_TO: u64 = 9_000;
     // Neither spenders nor givers take more than about this, so that it does not matter who runs first.
     const EACH: u64 = RAISED_TO / 3;
-    let (table, _) = bounded_table(64, 0);
-    let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
+    let (table, _) = bounded_mode_table(64, 0);
+    let row = table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
     let ledger = TokenTotals::default();
     run_on_threads(|at| {
         let mut step = 0;
         loop {
-            let last = ledger.is_done.load(SeqCst);
+            let last = ledger.is_allowance_final.load(SeqCst);
             step += 1;
             let spends = ledger.spent.load(SeqCst) < EACH;
-            let gives = ledger.granted.load(SeqCst) < EACH;
+            let gives = ledger.granted_to_peers.load(SeqCst) < EACH;
             match at {
                 0 if !last => {
-                    let allowed = ledger.allowed.load(SeqCst) + 3;
-                    ledger.allowed.store(allowed, SeqCst);
+                    let allowed = ledger.allowance.load(SeqCst) + 3;
+                    ledger.allowance.store(allowed, SeqCst);
                     table.counters.raise_allowance(row, allowed);
                     // A grant that is told of late lowers nothing.
                     table.counters.raise_allowance(row, allowed / 2);
-                    ledger.is_done.store(allowed == RAISED_TO, SeqCst);
+                    ledger.is_allowance_final.store(allowed == RAISED_TO, SeqCst);
                 }
                 1 | 2 if gives => {
                     let given = table.counters.take_rights(row, step % 5).unwrap();
                     assert!(given <= step % 5);
-                    ledger.granted.fetch_add(given, SeqCst);
+                    ledger.granted_to_peers.fetch_add(given, SeqCst);
                 }
-                3 | 4 if spends => reserve(&table, &ledger, step),
+                3 | 4 if spends => reserve_then_commit_or_release(&table, &ledger, step),
                 5 => {
                     let view = table.counters.view(row).unwrap();
                     assert!(view.own <= view.allowance, "{view:?}");
@@ -145,10 +149,10 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
         }
     });
     ledger
-        .granted
+        .granted_to_peers
         .fetch_add(table.counters.take_rights(row, EACH / 2).unwrap(), SeqCst);
     ledger.spent.fetch_add(drain_tokens(&table, 1), SeqCst);
-    let (spent, given) = (ledger.spent.load(SeqCst), ledger.granted.load(SeqCst));
+    let (spent, given) = (ledger.spent.load(SeqCst), ledger.granted_to_peers.load(SeqCst));
     assert!(spent > 0 && given > 0, "{spent} spent, {given} given");
     assert_eq!(spent + given, RAISED_TO, "rights were lost");
     let view = table.counters.view(row).unwrap();
@@ -160,10 +164,10 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
 fn rights_that_two_replicas_pass_to_and_fro_under_load_add_up_to_the_limit() {
     const SHARE: u64 = LIMIT / 2;
     const PASSES: u64 = 200;
-    let replicas = [bounded_table(64, SHARE).0, bounded_table(64, SHARE).0];
+    let replicas = [bounded_mode_table(64, SHARE).0, bounded_mode_table(64, SHARE).0];
     let rows = replicas
         .each_ref()
-        .map(|table| table.counters.find_or_insert(&row_key(1), NOW).unwrap());
+        .map(|table| table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap());
     let spent = AtomicU64::new(0);
     let passed = AtomicU64::new(0);
     run_on_threads(|at| {
@@ -193,8 +197,8 @@ fn rights_that_two_replicas_pass_to_and_fro_under_load_add_up_to_the_limit() {
 #[test]
 fn the_last_right_goes_to_one_of_two_that_give_it_at_once() {
     const RAISED_TO: u64 = 300_000;
-    let (table, _) = bounded_table(64, 0);
-    let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
+    let (table, _) = bounded_mode_table(64, 0);
+    let row = table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
     let done = AtomicBool::new(false);
     let give = || table.counters.take_rights(row, 1).unwrap();
     // No more threads than cores: both see each right as it comes.
@@ -223,25 +227,28 @@ fn the_last_right_goes_to_one_of_two_that_give_it_at_once() {
 
 #[test]
 fn what_a_decision_has_reserved_is_not_given_away() {
-    let (table, _) = bounded_table(64, 5);
-    let request = request(&table, 1, 3);
+    let (table, _) = bounded_mode_table(64, 5);
+    let request = bounded_row_request(&table, 1, 3);
     let (held, _) = table
         .counters
         .admit(&table.group, &request, CountMode::Reserve, NOW)
         .unwrap();
-    let row = table.counters.find(&row_key(1)).unwrap();
+    let row = table.counters.find(&nth_row_key(1)).unwrap();
     assert_eq!(table.counters.take_rights(row, 9), Some(2));
     assert_eq!(table.counters.take_rights(row, 9), Some(0));
-    assert_eq!(table.counters.commit(held.slot, request.hits).own, 5);
+    assert_eq!(
+        table.counters.commit_reserved_hits(held.slot, request.hits).own,
+        5
+    );
 }
 
 /// Returns no share to its first caller, but only after the roster has decided concurrently.
-struct RacingShares {
+struct RacingShareSource {
     was_called: AtomicBool,
     decision_barrier: Arc<Barrier>,
 }
 
-impl Shares for RacingShares {
+impl Shares for RacingShareSource {
     fn share(&self, _limit: u64, _key: KeyHash, _window: Window) -> u64 {
         if self.was_called.swap(true, SeqCst) {
             return 5;
@@ -259,9 +266,9 @@ impl Shares for RacingShares {
 
 #[test]
 fn a_row_whose_first_answer_was_overtaken_by_the_roster_asks_again() {
-    let (table, _) = bounded_table(64, 0);
+    let (table, _) = bounded_mode_table(64, 0);
     let deciding = Arc::new(Barrier::new(2));
-    table.counters.set_shares(Box::new(RacingShares {
+    table.counters.set_shares(Box::new(RacingShareSource {
         was_called: AtomicBool::new(false),
         decision_barrier: Arc::clone(&deciding),
     }));
@@ -273,15 +280,15 @@ fn a_row_whose_first_answer_was_overtaken_by_the_roster_asks_again() {
                 .reassess(table.group.window.start, |_, _| panic!("it is in no list yet"));
             deciding.wait();
         });
-        table.counters.find_or_insert(&row_key(1), NOW).unwrap();
+        table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
     });
-    assert_eq!(table.view(1).unwrap().allowance, 5);
+    assert_eq!(table.row_view(1).unwrap().allowance, 5);
 }
 
 #[test]
 fn a_row_made_while_the_roster_decides_gets_its_share() {
     for _ in 0..50 {
-        let (table, shares) = bounded_table(1_024, 0);
+        let (table, shares) = bounded_mode_table(1_024, 0);
         run_on_threads(|at| {
             for n in 0..20 {
                 if at == 0 && n == 3 {
@@ -289,7 +296,7 @@ fn a_row_made_while_the_roster_decides_gets_its_share() {
                     table.counters.reassess(table.group.window.start, |_, _| 5);
                 }
                 let n = n + 20 * at as u64;
-                let row = table.counters.find_or_insert(&row_key(n), NOW);
+                let row = table.counters.find_or_insert(&nth_row_key(n), NOW);
                 assert!(row.is_ok());
             }
         });
@@ -305,13 +312,13 @@ fn a_row_made_while_the_roster_decides_gets_its_share() {
 /// Returns row `n` of the second window.
 fn next_window_row(n: u64) -> RowKey {
     RowKey {
-        window: window(61_000),
-        ..row_key(n)
+        window: window_starting_at(61_000),
+        ..nth_row_key(n)
     }
 }
 
 /// Raises the rows of windows that begin at `start` to `allowance`, and returns the number of rows visited.
-fn raise_allowances(table: &Table, start: u64, allowance: u64) -> usize {
+fn raise_allowances(table: &TestTable, start: u64, allowance: u64) -> usize {
     let mut rows = 0;
     table.counters.reassess(UnixMillis(start), |_, view| {
         assert_eq!(
@@ -326,15 +333,15 @@ fn raise_allowances(table: &Table, start: u64, allowance: u64) -> usize {
 
 #[test]
 fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing() {
-    let (table, shares) = bounded_table(64, 0);
+    let (table, shares) = bounded_mode_table(64, 0);
     let make = |key| table.counters.find_or_insert(&key, NOW).unwrap();
     let former = |start| RowKey {
-        window: window(start),
-        ..row_key(1)
+        window: window_starting_at(start),
+        ..nth_row_key(1)
     };
     let rows = [
-        row_key(1),
-        row_key(2),
+        nth_row_key(1),
+        nth_row_key(2),
         former(58_000),
         next_window_row(1),
         former(59_000),
@@ -343,7 +350,7 @@ fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing()
     table.counters.raise_allowance(rows[1], 9);
     table.counters.forget(rows[2]);
     shares.0.store(4, SeqCst);
-    let decided = make(row_key(4));
+    let decided = make(nth_row_key(4));
     let allowance = |row| table.counters.view(row).unwrap().allowance;
     assert_eq!(raise_allowances(&table, 60_000, LIMIT + 4), 2);
     // Rights that were granted may be more than the limit, for as many were granted away.
@@ -366,9 +373,9 @@ fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing()
 #[test]
 fn more_rows_than_can_be_listed_are_all_reached() {
     const ROWS: u64 = 3_000;
-    let (table, _) = bounded_table(16_384, 0);
+    let (table, _) = bounded_mode_table(16_384, 0);
     for n in 0..ROWS {
-        table.counters.find_or_insert(&row_key(n), NOW).unwrap();
+        table.counters.find_or_insert(&nth_row_key(n), NOW).unwrap();
         table.counters.find_or_insert(&next_window_row(n), NOW).unwrap();
     }
     for (start, allowance) in [(60_000, 5), (61_000, 6)] {
@@ -383,8 +390,8 @@ fn more_rows_than_can_be_listed_are_all_reached() {
     assert_eq!(seen, 2 * ROWS);
     // A later window is listed again.
     let third = RowKey {
-        window: window(62_000),
-        ..row_key(1)
+        window: window_starting_at(62_000),
+        ..nth_row_key(1)
     };
     table.counters.find_or_insert(&third, NOW).unwrap();
     assert_eq!(raise_allowances(&table, 62_000, 7), 1);
@@ -392,24 +399,30 @@ fn more_rows_than_can_be_listed_are_all_reached() {
 
 #[test]
 fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again() {
-    let (table, _) = bounded_table(64, 3);
+    let (table, _) = bounded_mode_table(64, 3);
     for n in 0..64 {
         assert!(admits(&table, n, 1));
     }
     // Neither a request nor a peer makes room. The next window gets its part of the reserve.
-    assert_eq!(offer(&table, 64, 1), AdmitResult::Gone);
-    assert_eq!(table.counters.find_or_insert(&row_key(64), NOW), Err(TableFull));
+    assert_eq!(try_admit(&table, 64, 1), AdmitResult::RowRemoved);
+    assert_eq!(
+        table.counters.find_or_insert(&nth_row_key(64), NOW),
+        Err(TableFull)
+    );
     let inserted = (64..80).filter(|n| table.counters.find_or_insert(&next_window_row(*n), NOW).is_ok());
     assert_eq!(inserted.count(), 4);
-    assert!((0..64).all(|n| table.view(n).unwrap().own == 1));
+    assert!((0..64).all(|n| table.row_view(n).unwrap().own == 1));
     assert_eq!(table.counters.stats().evicted, 0);
     // Their window over, they do.
     assert_eq!(drain_tokens(&table, 1), 2);
     let end = table.group.window.end;
     assert_eq!(table.counters.sweep_ended(end, u32::MAX), 64);
     // A thread whose clock reads the former window still is told of no rights: they were spent.
-    assert_eq!(offer(&table, 1, 1), AdmitResult::Rejected(Counts::default()));
-    let late = table.counters.find(&row_key(1)).unwrap();
+    assert_eq!(
+        try_admit(&table, 1, 1),
+        AdmitResult::Rejected(RowCounts::default())
+    );
+    let late = table.counters.find(&nth_row_key(1)).unwrap();
     table.counters.raise_allowance(late, 3);
     assert_eq!(table.counters.view(late).unwrap().allowance, 0);
     // The next window begins with its share.
@@ -421,7 +434,7 @@ fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again
 fn under_threads_that_make_and_sweep_rows_no_key_spends_more_than_its_share() {
     const SHARE: u64 = 4;
     const KEYS: u64 = 100;
-    let (table, _) = bounded_table(64, SHARE);
+    let (table, _) = bounded_mode_table(64, SHARE);
     let admitted: Vec<AtomicU64> = (0..KEYS).map(|_| AtomicU64::new(0)).collect();
     run_on_threads(|at| {
         for step in 0..5_000u64 {
@@ -441,9 +454,13 @@ fn under_threads_that_make_and_sweep_rows_no_key_spends_more_than_its_share() {
 
 #[test]
 fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
-    let (table, _) = bounded_table(64, 3);
-    let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
-    assert!(table.counters.push_shortfall(Shortfall { row, hits: 2 }));
+    let (table, _) = bounded_mode_table(64, 3);
+    let row = table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
+    assert!(
+        table
+            .counters
+            .push_token_shortfall(TokenShortfall { row, hits: 2 })
+    );
     assert_eq!(table.counters.take_rights(row, 2), Some(2));
     assert_eq!(
         table.counters.take_changed(),
@@ -452,7 +469,7 @@ fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
     );
     table.counters.replace_peers(row, 7);
     table.counters.replace_peers(row, 4);
-    assert_eq!(table.view(1).unwrap().peers, 4);
+    assert_eq!(table.row_view(1).unwrap().peers, 4);
     table.counters.forget(row);
     assert_eq!(table.counters.take_rights(row, 1), None);
     // Until all slots have had another tenant.
@@ -469,9 +486,9 @@ fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
 
 #[test]
 fn the_list_of_wanted_rows_is_bounded_and_in_order() {
-    let (table, _) = bounded_table(64, 0);
-    let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
-    let wanted = |hits| table.counters.push_shortfall(Shortfall { row, hits });
+    let (table, _) = bounded_mode_table(64, 0);
+    let row = table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
+    let wanted = |hits| table.counters.push_token_shortfall(TokenShortfall { row, hits });
     let taken = (1..).take_while(|hits| wanted(*hits)).count() as u64;
     assert!((1_000..100_000).contains(&taken), "{taken}");
     let back = std::iter::from_fn(|| table.counters.take_wanted());
@@ -481,7 +498,7 @@ fn the_list_of_wanted_rows_is_bounded_and_in_order() {
 
 #[test]
 fn threads_that_ask_for_a_new_row_at_once_find_its_share_in_it() {
-    let (table, _) = bounded_table(2_048, 8);
+    let (table, _) = bounded_mode_table(2_048, 8);
     for n in 0..500 {
         run_on_threads(|_| assert!(admits(&table, n, 1)));
         assert!(!admits(&table, n, 1));

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use cluster_tests::cluster::await_peers;
 use cluster_tests::host::ports;
-use cluster_tests::http_client::{CLIENT_HEADER, fetch};
+use cluster_tests::http_client::{CLIENT_IDENTITY_HEADER, fetch};
 use cluster_tests::{Client, Cluster, DEADLINE, Window, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::task::JoinSet;
 use weir_embed::{Builder, Problem, RateLimiter};
 
-use crate::layer::{layer, send};
-use crate::{admits, generate_key, node};
+use crate::layer::{build_layer, send_request};
+use crate::{admits, generate_gossip_key, loopback_node_builder};
 
 async fn wait_for_peers(limiter: &RateLimiter, count: usize) {
     wait_until("the peers are live", DEADLINE, async || {
@@ -26,7 +26,7 @@ async fn wait_for_peers(limiter: &RateLimiter, count: usize) {
 }
 
 /// Starts `count` nodes that encrypt gossip and have the rule `r` with one `window`.
-async fn embedded_cluster(count: usize, mode: &str, window: &str) -> Vec<RateLimiter> {
+async fn start_cluster_with_rule(count: usize, mode: &str, window: &str) -> Vec<RateLimiter> {
     start_cluster(count, |builder| {
         let builder = builder.config(format!("sync: {{mode: {mode}}}"));
         builder.rule("r", "header:x-user", [window])
@@ -36,10 +36,10 @@ async fn embedded_cluster(count: usize, mode: &str, window: &str) -> Vec<RateLim
 
 /// Starts `count` nodes that encrypt gossip.
 pub(crate) async fn start_cluster(count: usize, configure: impl Fn(Builder) -> Builder) -> Vec<RateLimiter> {
-    let key = generate_key();
+    let key = generate_gossip_key();
     let mut nodes = Vec::new();
     for index in 0..count {
-        let builder = configure(node(&format!("app-{index}")))
+        let builder = configure(loopback_node_builder(&format!("app-{index}")))
             .key(&key)
             .seeds(nodes.iter().map(RateLimiter::gossip_address));
         nodes.push(builder.start().await.unwrap());
@@ -59,7 +59,7 @@ async fn three_copies_of_the_axum_example_admit_5_of_18() {
         .with_file_name("examples")
         .join("axum_server");
     assert!(example.is_file(), "run `cargo build --example axum_server` first");
-    let addresses = [(); 3].map(|()| ports::reserve());
+    let addresses = [(); 3].map(|()| ports::reserve_port());
     let seeds = addresses.map(|address| address.to_string());
     let mut copies = Vec::new();
     for (index, address) in seeds.iter().enumerate() {
@@ -100,15 +100,20 @@ async fn three_copies_of_the_axum_example_admit_5_of_18() {
 
 #[tokio::test]
 async fn an_application_shares_a_limit_with_a_gateway_node() {
-    let (cluster, limiter) = gateway_and_application().await;
+    let (cluster, limiter) = start_gateway_and_application().await;
     let gateway = &cluster.nodes[0];
 
-    let (mut client, layer) = (Client::new("alice"), layer(&limiter, &["default"]));
+    let (mut client, layer) = (Client::new("alice"), build_layer(&limiter, &["default"]));
     let mut admitted = Vec::new();
     for _ in 0..6 {
         admitted.push(client.get(gateway).await.status == 200);
         admitted.push(admits(&limiter, "default", "alice").await);
-        admitted.push(send(&layer, &[(CLIENT_HEADER, "alice")]).await.status() == 200);
+        admitted.push(
+            send_request(&layer, &[(CLIENT_IDENTITY_HEADER, "alice")])
+                .await
+                .status()
+                == 200,
+        );
     }
     assert_eq!(
         admitted.iter().filter(|is_admitted| **is_admitted).count(),
@@ -116,7 +121,7 @@ async fn an_application_shares_a_limit_with_a_gateway_node() {
         "{admitted:?}"
     );
 
-    let peer = &gateway.json("/v1/peers").await.unwrap()["peers"][0];
+    let peer = &gateway.fetch_admin_json("/v1/peers").await.unwrap()["peers"][0];
     assert_eq!(peer["config_matches"], true, "{peer}");
     assert!(
         peer["admin_address"].is_null() && peer["listen_address"].is_null(),
@@ -131,14 +136,14 @@ async fn an_application_shares_a_limit_with_a_gateway_node() {
 
 #[tokio::test]
 async fn a_simultaneous_burst_on_three_nodes_admits_exactly_the_limit() {
-    let nodes = embedded_cluster(3, "gossip", "20/year").await;
+    let nodes = start_cluster_with_rule(3, "gossip", "20/year").await;
     let mut requests = JoinSet::new();
     for (index, limiter) in nodes.iter().cycle().take(120).cloned().enumerate() {
         requests.spawn(async move {
             match index % 2 {
                 0 => admits(&limiter, "r", "alice").await,
                 _ => {
-                    send(&layer(&limiter, &["r"]), &[("x-user", "alice")])
+                    send_request(&build_layer(&limiter, &["r"]), &[("x-user", "alice")])
                         .await
                         .status()
                         == 200
@@ -157,7 +162,7 @@ async fn a_simultaneous_burst_on_three_nodes_admits_exactly_the_limit() {
 
 #[tokio::test]
 async fn shutdown_delivers_counts_that_were_too_small_to_be_sent() {
-    let nodes = embedded_cluster(2, "gossip", "1000000/year").await;
+    let nodes = start_cluster_with_rule(2, "gossip", "1000000/year").await;
     assert!(admits(&nodes[0], "r", "alice").await);
     nodes[0].shutdown().await.unwrap();
     assert_eq!(nodes[1].check("r", "alice").await.unwrap().remaining(), 999_998);
@@ -165,7 +170,7 @@ async fn shutdown_delivers_counts_that_were_too_small_to_be_sent() {
 
 #[tokio::test]
 async fn in_bounded_mode_one_node_can_spend_the_tokens_of_its_peer() {
-    let nodes = embedded_cluster(2, "bounded", "10/2s").await;
+    let nodes = start_cluster_with_rule(2, "bounded", "10/2s").await;
     // Nodes have tokens only for windows that start after they joined.
     wait_until("a window admits the whole limit", DEADLINE, async || {
         let window = Window::current(Duration::from_secs(2)).next();
@@ -186,7 +191,7 @@ async fn in_bounded_mode_one_node_can_spend_the_tokens_of_its_peer() {
 }
 
 /// Returns the problems of `limiter` without lease timeouts, which a busy machine can cause at any time.
-fn lasting_problems(limiter: &RateLimiter) -> Vec<Problem> {
+fn non_transient_problems(limiter: &RateLimiter) -> Vec<Problem> {
     let mut problems = limiter.problems();
     let of_busy_machine = [
         "burst-protection-timeouts",
@@ -198,10 +203,15 @@ fn lasting_problems(limiter: &RateLimiter) -> Vec<Problem> {
 }
 
 /// Starts a gateway node, and an application with the gateway's rule `default`.
-async fn gateway_and_application() -> (Cluster, RateLimiter) {
-    let cluster = Cluster::with_limit(5).nodes(1).start().await;
-    let builder = node("app").rule("default", &format!("header:{CLIENT_HEADER}"), ["5/year"]);
-    let limiter = builder.seeds([cluster.nodes[0].gossip()]).start().await.unwrap();
+async fn start_gateway_and_application() -> (Cluster, RateLimiter) {
+    let cluster = Cluster::with_limit(5).node_count(1).start().await;
+    let builder =
+        loopback_node_builder("app").rule("default", &format!("header:{CLIENT_IDENTITY_HEADER}"), ["5/year"]);
+    let limiter = builder
+        .seeds([cluster.nodes[0].gossip_address()])
+        .start()
+        .await
+        .unwrap();
     wait_for_peers(&limiter, 1).await;
     await_peers(&cluster.nodes[0], &["app"]).await;
     (cluster, limiter)
@@ -209,9 +219,9 @@ async fn gateway_and_application() -> (Cluster, RateLimiter) {
 
 /// Gives the rule `default` these `limits`, and waits until the application has one with the number `limit`.
 async fn set_limits(cluster: &Cluster, limiter: &RateLimiter, limits: &[&str], limit: u64) {
-    let admin = cluster.nodes[0].admin().to_string();
+    let admin = cluster.nodes[0].admin_address().to_string();
     let set =
-        cluster_tests::binary::run(&[&["limits", "set", "default", "--admin", &admin], limits].concat());
+        cluster_tests::binary::run_weir(&[&["limits", "set", "default", "--admin", &admin], limits].concat());
     assert!(set.status.success(), "{set:?}");
     let mut probes = 0;
     wait_until("the application has the new limit", DEADLINE, async || {
@@ -231,7 +241,7 @@ async fn set_limits(cluster: &Cluster, limiter: &RateLimiter, limits: &[&str], l
 
 #[tokio::test]
 async fn a_concurrency_limit_that_is_set_at_runtime_is_reported_until_it_is_removed() {
-    let (cluster, limiter) = gateway_and_application().await;
+    let (cluster, limiter) = start_gateway_and_application().await;
     let gateway = &cluster.nodes[0];
     let cases: [(&[&str], u64, &[&str]); 2] =
         [(&["20 concurrent"], 20, &["default"]), (&["50/year"], 50, &[])];
@@ -240,27 +250,34 @@ async fn a_concurrency_limit_that_is_set_at_runtime_is_reported_until_it_is_remo
         let problems = unenforced
             .iter()
             .map(|rule| Problem::ConcurrencyNotEnforced(vec![(*rule).to_owned()]));
-        assert_eq!(lasting_problems(&limiter), problems.collect::<Vec<_>>());
+        assert_eq!(non_transient_problems(&limiter), problems.collect::<Vec<_>>());
         wait_until("the gateway reports the same", DEADLINE, async || {
-            let status = gateway.json("/v1/status").await?.to_string();
+            let status = gateway.fetch_admin_json("/v1/status").await?.to_string();
             let is_reported =
                 status.contains("on app do not count toward the concurrency limit of rule default");
             (is_reported != unenforced.is_empty()).then_some(()).ok_or(status)
         })
         .await;
-        let peers = gateway.metric("weir_peers_concurrency_not_enforced", "").await;
+        let peers = gateway
+            .fetch_metric("weir_peers_concurrency_not_enforced", "")
+            .await;
         assert_eq!(peers, Ok(unenforced.len() as f64));
     }
 }
 
 #[tokio::test]
 async fn requests_wait_in_a_queue_that_is_set_at_runtime() {
-    let (cluster, limiter) = gateway_and_application().await;
+    let (cluster, limiter) = start_gateway_and_application().await;
     set_limits(&cluster, &limiter, &["5/second burst 1", "queue 10 for 20s"], 1).await;
-    let layer = layer(&limiter, &["default"]);
+    let layer = build_layer(&limiter, &["default"]);
     for _ in 0..2 {
         assert!(admits(&limiter, "default", "alice").await);
-        assert_eq!(send(&layer, &[(CLIENT_HEADER, "alice")]).await.status(), 200);
+        assert_eq!(
+            send_request(&layer, &[(CLIENT_IDENTITY_HEADER, "alice")])
+                .await
+                .status(),
+            200
+        );
     }
-    assert_eq!(lasting_problems(&limiter), []);
+    assert_eq!(non_transient_problems(&limiter), []);
 }

@@ -9,20 +9,20 @@ use http::{Request, Response};
 use tower::{Layer as _, Service as _, ServiceExt as _, service_fn};
 use weir_embed::{LayerBuilder, RateLimitLayer, RateLimiter};
 
-use crate::layer::{layer, send};
-use crate::requests::local;
+use crate::layer::{build_layer, send_request};
+use crate::requests::start_local_limiter;
 
-fn header(name: &'static str) -> impl Fn(&Parts) -> Option<String> + Send + Sync {
+fn header_extractor(name: &'static str) -> impl Fn(&Parts) -> Option<String> + Send + Sync {
     move |request| Some(request.headers.get(name)?.to_str().ok()?.to_owned())
 }
 
 /// Takes the address of the connection from the header `peer`.
-fn builder(limiter: &RateLimiter) -> LayerBuilder {
-    let peer = |request: &Parts| header("peer")(request)?.parse::<IpAddr>().ok();
+fn layer_builder_with_peer_header(limiter: &RateLimiter) -> LayerBuilder {
+    let peer = |request: &Parts| header_extractor("peer")(request)?.parse::<IpAddr>().ok();
     limiter.layer_builder(["r"]).client_ip(peer)
 }
 
-async fn one_per_ip_limiter() -> RateLimiter {
+async fn start_one_per_ip_limiter() -> RateLimiter {
     RateLimiter::local()
         .rule("r", "ip", ["1/year"])
         .start()
@@ -33,7 +33,7 @@ async fn one_per_ip_limiter() -> RateLimiter {
 async fn assert_statuses(layer: &RateLimitLayer, requests: &[(&[(&str, &str)], u16)]) {
     for (index, (headers, status)) in requests.iter().enumerate() {
         assert_eq!(
-            send(layer, headers).await.status(),
+            send_request(layer, headers).await.status(),
             *status,
             "{index}: {headers:?}"
         );
@@ -42,9 +42,12 @@ async fn assert_statuses(layer: &RateLimitLayer, requests: &[(&[(&str, &str)], u
 
 #[tokio::test]
 async fn a_key_function_shares_the_counters_of_check_and_falls_back_to_the_address() {
-    let limiter = local(&["1/year"]).await;
+    let limiter = start_local_limiter(&["1/year"]).await;
     assert!(crate::admits(&limiter, "r", "alice").await);
-    let optional = builder(&limiter).key("r", header("user")).build().unwrap();
+    let optional = layer_builder_with_peer_header(&limiter)
+        .key("r", header_extractor("user"))
+        .build()
+        .unwrap();
     let anonymous = [("peer", "192.0.2.1")];
     assert_statuses(
         &optional,
@@ -56,7 +59,9 @@ async fn a_key_function_shares_the_counters_of_check_and_falls_back_to_the_addre
         ],
     )
     .await;
-    let required = limiter.layer_builder(["r"]).required_key("r", header("user"));
+    let required = limiter
+        .layer_builder(["r"])
+        .required_key("r", header_extractor("user"));
     assert_statuses(
         &required.build().unwrap(),
         &[(&[], 403), (&[("user", "bob")], 200)],
@@ -66,8 +71,8 @@ async fn a_key_function_shares_the_counters_of_check_and_falls_back_to_the_addre
 
 #[tokio::test]
 async fn only_trusted_proxies_name_the_client_and_exempt_requests_are_not_limited() {
-    let limiter = one_per_ip_limiter().await;
-    let layer = builder(&limiter)
+    let limiter = start_one_per_ip_limiter().await;
+    let layer = layer_builder_with_peer_header(&limiter)
         .trusted_proxies(["10.0.0.0/8"])
         .allowlist(["198.51.100.0/24"]);
     let layer = layer.skip_if(|request| request.headers.contains_key("probe"));
@@ -88,7 +93,7 @@ async fn only_trusted_proxies_name_the_client_and_exempt_requests_are_not_limite
     let counts = limiter.counts_of("r").unwrap();
     assert_eq!((counts.admitted(), counts.denied()), (2, 2));
 
-    let layer = builder(&limiter)
+    let layer = layer_builder_with_peer_header(&limiter)
         .trusted_proxies(["private"])
         .use_forwarded_header();
     let request = [proxy, ("forwarded", "for=192.0.2.1"), (list, "192.0.2.9")];
@@ -97,8 +102,8 @@ async fn only_trusted_proxies_name_the_client_and_exempt_requests_are_not_limite
 
 #[tokio::test]
 async fn an_unreadable_client_address_does_not_pass_as_its_allowlisted_proxy() {
-    let limiter = one_per_ip_limiter().await;
-    let layer = builder(&limiter)
+    let limiter = start_one_per_ip_limiter().await;
+    let layer = layer_builder_with_peer_header(&limiter)
         .trusted_proxies(["private"])
         .allowlist(["private"]);
     let proxy = ("peer", "10.0.0.1");
@@ -113,37 +118,40 @@ async fn functions_select_the_tier_and_the_cost() {
         .rule("r", "all", ["2/year"])
         .tier("r", "pro", ["10/year"]);
     let limiter = limiter.start().await.unwrap();
-    let error = builder(&limiter).build().unwrap_err().to_string();
+    let error = layer_builder_with_peer_header(&limiter)
+        .build()
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("LayerBuilder::tier"), "{error}");
-    let layer = builder(&limiter)
-        .tier(header("plan"))
+    let layer = layer_builder_with_peer_header(&limiter)
+        .tier(header_extractor("plan"))
         .cost(|_| 2)
         .build()
         .unwrap();
-    let pro = send(&layer, &[("plan", "pro")]).await;
+    let pro = send_request(&layer, &[("plan", "pro")]).await;
     assert_eq!(pro.headers()["ratelimit-remaining"], "8");
     assert_statuses(&layer, &[(&[("plan", "other")], 200), (&[], 429)]).await;
 }
 
 #[tokio::test]
 async fn a_layer_that_cannot_work_is_not_built() {
-    let limiter = local(&["1/year"]).await;
-    let keyed = || builder(&limiter).key("r", header("user"));
+    let limiter = start_local_limiter(&["1/year"]).await;
+    let keyed = || layer_builder_with_peer_header(&limiter).key("r", header_extractor("user"));
     let without_address = || limiter.layer_builder(["r"]);
     for (builder, remedy) in [
-        (builder(&limiter), "LayerBuilder::key"),
+        (layer_builder_with_peer_header(&limiter), "LayerBuilder::key"),
         (
-            without_address().key("r", header("user")),
+            without_address().key("r", header_extractor("user")),
             "LayerBuilder::client_ip",
         ),
         (
             without_address()
-                .required_key("r", header("user"))
+                .required_key("r", header_extractor("user"))
                 .allowlist(["::1"]),
             "`client_ip`",
         ),
         (
-            keyed().key("other", header("user")),
+            keyed().key("other", header_extractor("user")),
             "`other` is not in this layer",
         ),
         (keyed().trusted_proxies(["10.0.0.0/33"]), "invalid network"),
@@ -156,9 +164,9 @@ async fn a_layer_that_cannot_work_is_not_built() {
 
 #[tokio::test]
 async fn a_handler_writes_the_rejection_and_the_layer_adds_its_headers() {
-    let limiter = local(&["1/year"]).await;
-    let layer = builder(&limiter)
-        .required_key("r", header("user"))
+    let limiter = start_local_limiter(&["1/year"]).await;
+    let layer = layer_builder_with_peer_header(&limiter)
+        .required_key("r", header_extractor("user"))
         .build()
         .unwrap();
     let layer = layer.on_rejection(|rejection| {
@@ -189,7 +197,7 @@ async fn a_handler_writes_the_rejection_and_the_layer_adds_its_headers() {
 #[tokio::test]
 async fn a_request_holds_its_slot_until_it_is_answered_or_cancelled() {
     let limiter = RateLimiter::local().rule("r", "all", ["1 concurrent"]);
-    let layer = layer(&limiter.start().await.unwrap(), &["r"]);
+    let layer = build_layer(&limiter.start().await.unwrap(), &["r"]);
     let never = service_fn(|_| std::future::pending::<Result<Response<()>, Infallible>>());
     let mut in_flight = Box::pin(layer.layer(never).call(Request::new(())));
     assert!((&mut in_flight).now_or_never().is_none());
@@ -211,7 +219,7 @@ async fn the_response_determines_the_cost() {
         response.body(())
     });
     for (builder, hides_header) in [(by_header, true), (by_status, false)] {
-        let service = layer(&builder.start().await.unwrap(), &["r"]).layer(handler);
+        let service = build_layer(&builder.start().await.unwrap(), &["r"]).layer(handler);
         for (status, expected) in [
             (200, 200),
             (200, 200),

@@ -15,12 +15,12 @@ mod tower_governor_port;
 use weir_embed::{Builder, RateLimiter};
 
 /// Returns a builder for a node on a free loopback port.
-fn node(id: &str) -> Builder {
+fn loopback_node_builder(id: &str) -> Builder {
     RateLimiter::builder(id).gossip(([127, 0, 0, 1], 0).into())
 }
 
-fn generate_key() -> String {
-    String::from_utf8(cluster_tests::binary::run(&["keygen"]).stdout).unwrap()
+fn generate_gossip_key() -> String {
+    String::from_utf8(cluster_tests::binary::run_weir(&["keygen"]).stdout).unwrap()
 }
 
 async fn admits(limiter: &RateLimiter, rule: &str, key: &str) -> bool {

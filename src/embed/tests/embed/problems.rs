@@ -3,10 +3,10 @@
 use cluster_tests::{DEADLINE, wait_until};
 use weir_embed::{Builder, Problem, RateLimiter};
 
-use crate::{admits, generate_key, node};
+use crate::{admits, generate_gossip_key, loopback_node_builder};
 
 fn builder_with_limit(id: &str) -> Builder {
-    node(id).rule("r", "header:x-user", ["5/hour"])
+    loopback_node_builder(id).rule("r", "header:x-user", ["5/hour"])
 }
 
 async fn wait_for_problems(limiter: &RateLimiter, expected: &[Problem]) {
@@ -29,7 +29,7 @@ async fn a_peer_with_other_rules_is_reported_until_it_leaves() {
         ("key", "r", "ip", "5/hour"),
         ("period", "r", "header:x-user", "5/day"),
     ] {
-        let other = node(id)
+        let other = loopback_node_builder(id)
             .rule(name, by, [window])
             .seeds(seeds)
             .start()
@@ -43,12 +43,12 @@ async fn a_peer_with_other_rules_is_reported_until_it_leaves() {
 
 #[tokio::test]
 async fn a_node_that_its_only_seed_rejects_is_reported() {
-    let key = generate_key();
+    let key = generate_gossip_key();
     let seed = builder_with_limit("a").key(&key).start().await.unwrap();
     let join = async |builder: Builder| builder.seeds([seed.gossip_address()]).start().await.unwrap();
     let (no_key, other_key, other_id, local) = tokio::join!(
         join(builder_with_limit("b")),
-        join(builder_with_limit("c").key(&generate_key())),
+        join(builder_with_limit("c").key(&generate_gossip_key())),
         join(builder_with_limit("d").key(&key).cluster_id("other")),
         join(builder_with_limit("e").config("sync: {mode: local}")),
     );

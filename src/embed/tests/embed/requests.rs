@@ -8,32 +8,40 @@ use weir_embed::{Denial, Error, RateLimiter};
 
 use crate::cluster::start_cluster;
 
-pub(crate) async fn local(limits: &[&str]) -> RateLimiter {
+pub(crate) async fn start_local_limiter(limits: &[&str]) -> RateLimiter {
     let builder = RateLimiter::local().rule("r", "consumer", limits.iter().copied());
     builder.start().await.unwrap()
 }
 
-async fn denial(limiter: &RateLimiter, cost: u32) -> Option<Denial> {
+async fn check_and_get_denial(limiter: &RateLimiter, cost: u32) -> Option<Denial> {
     let decision = limiter.request("r", "alice").cost(cost).check().await;
     decision.unwrap().denial()
 }
 
-fn remaining(limiter: &RateLimiter) -> u64 {
+fn peek_remaining(limiter: &RateLimiter) -> u64 {
     limiter.request("r", "alice").peek().unwrap().remaining()
 }
 
 #[tokio::test]
 async fn a_cost_is_counted_whole_or_not_at_all_and_a_peek_counts_nothing() {
     for limit in ["10/year", "1/day burst 10"] {
-        let limiter = local(&[limit]).await;
+        let limiter = start_local_limiter(&[limit]).await;
         let request = limiter.request("r", "alice");
-        assert_eq!(denial(&limiter, 11).await, Some(Denial::CostTooHigh), "{limit}");
-        assert_eq!(denial(&limiter, 7).await, None, "{limit}");
-        assert_eq!(denial(&limiter, 4).await, Some(Denial::Limit), "{limit}");
+        assert_eq!(
+            check_and_get_denial(&limiter, 11).await,
+            Some(Denial::CostTooHigh),
+            "{limit}"
+        );
+        assert_eq!(check_and_get_denial(&limiter, 7).await, None, "{limit}");
+        assert_eq!(
+            check_and_get_denial(&limiter, 4).await,
+            Some(Denial::Limit),
+            "{limit}"
+        );
         assert!(!request.cost(4).peek().unwrap().is_admitted(), "{limit}");
         assert!(request.cost(3).peek().unwrap().is_admitted(), "{limit}");
-        assert_eq!(remaining(&limiter), 3, "{limit}");
-        assert_eq!(denial(&limiter, 3).await, None, "{limit}");
+        assert_eq!(peek_remaining(&limiter), 3, "{limit}");
+        assert_eq!(check_and_get_denial(&limiter, 3).await, None, "{limit}");
         assert!(matches!(
             request.cost(0).check().await,
             Err(Error::UnsupportedRule { .. })
@@ -46,7 +54,7 @@ async fn a_cost_is_counted_whole_or_not_at_all_and_a_peek_counts_nothing() {
 
 #[tokio::test]
 async fn a_permit_holds_its_slot_until_it_is_dropped_and_a_queued_request_gets_it() {
-    let limiter = local(&["1 concurrent", "queue 1 for 5m"]).await;
+    let limiter = start_local_limiter(&["1 concurrent", "queue 1 for 5m"]).await;
     let request = limiter.request("r", "alice");
     let permit = request.acquire().await.unwrap().unwrap();
     let mut queued = pin!(request.acquire());
@@ -70,18 +78,18 @@ async fn a_permit_holds_its_slot_until_it_is_dropped_and_a_queued_request_gets_i
 
 #[tokio::test]
 async fn a_queue_paces_requests_instead_of_denying_them() {
-    let limiter = local(&["20/second burst 1", "queue 10 for 1m"]).await;
+    let limiter = start_local_limiter(&["20/second burst 1", "queue 10 for 1m"]).await;
     for _ in 0..4 {
-        assert_eq!(denial(&limiter, 1).await, None);
+        assert_eq!(check_and_get_denial(&limiter, 1).await, None);
     }
 }
 
 #[tokio::test]
 async fn repeated_denials_ban_a_key() {
-    let limiter = local(&["1/year", "ban 1h after 2/day"]).await;
+    let limiter = start_local_limiter(&["1/year", "ban 1h after 2/day"]).await;
     let mut denials = Vec::new();
     for _ in 0..4 {
-        denials.push(denial(&limiter, 1).await);
+        denials.push(check_and_get_denial(&limiter, 1).await);
     }
     assert_eq!(
         denials,
@@ -124,7 +132,10 @@ async fn a_permit_corrects_its_cost_in_a_bucket_and_in_refundable_windows() {
     let windows = RateLimiter::local()
         .rule("r", "consumer", ["10/year"])
         .refundable("r");
-    for limiter in [windows.start().await.unwrap(), local(&["1/day burst 10"]).await] {
+    for limiter in [
+        windows.start().await.unwrap(),
+        start_local_limiter(&["1/day burst 10"]).await,
+    ] {
         let acquire = async || {
             limiter
                 .request("r", "alice")
@@ -135,18 +146,18 @@ async fn a_permit_corrects_its_cost_in_a_bucket_and_in_refundable_windows() {
                 .unwrap()
         };
         let permit = acquire().await;
-        assert_eq!(remaining(&limiter), 6);
+        assert_eq!(peek_remaining(&limiter), 6);
         permit.refund().unwrap();
-        assert_eq!(remaining(&limiter), 10);
+        assert_eq!(peek_remaining(&limiter), 10);
         acquire().await.settle(1).unwrap();
-        assert_eq!(remaining(&limiter), 9);
+        assert_eq!(peek_remaining(&limiter), 9);
         drop(acquire().await);
-        assert_eq!(remaining(&limiter), 5);
+        assert_eq!(peek_remaining(&limiter), 5);
         acquire().await.settle(5).unwrap();
-        assert_eq!(denial(&limiter, 1).await, Some(Denial::Limit));
+        assert_eq!(check_and_get_denial(&limiter, 1).await, Some(Denial::Limit));
     }
 
-    let plain = local(&["10/year"]).await;
+    let plain = start_local_limiter(&["10/year"]).await;
     let permit = plain.request("r", "alice").acquire().await.unwrap().unwrap();
     assert!(
         permit
@@ -155,7 +166,7 @@ async fn a_permit_corrects_its_cost_in_a_bucket_and_in_refundable_windows() {
             .to_string()
             .contains("Builder::refundable")
     );
-    assert_eq!(remaining(&plain), 9);
+    assert_eq!(peek_remaining(&plain), 9);
 }
 
 #[tokio::test]

@@ -2,11 +2,11 @@
 
 use weir_embed::{Error, RateLimiter};
 
-use crate::{admits, node};
+use crate::{admits, loopback_node_builder};
 
 #[tokio::test]
 async fn each_key_gets_its_limit_and_the_tightest_window_is_reported() {
-    let builder = node("a").rule("users", "consumer", ["2/month", "9/year"]);
+    let builder = loopback_node_builder("a").rule("users", "consumer", ["2/month", "9/year"]);
     let limiter = builder.start().await.unwrap();
     let mut seen = Vec::new();
     for key in ["alice", "alice", "alice", "bob"] {
@@ -19,7 +19,11 @@ async fn each_key_gets_its_limit_and_the_tightest_window_is_reported() {
 
 #[tokio::test]
 async fn ipv6_clients_are_counted_by_network_and_other_text_is_an_error() {
-    let limiter = node("a").rule("r", "ip", ["1/year"]).start().await.unwrap();
+    let limiter = loopback_node_builder("a")
+        .rule("r", "ip", ["1/year"])
+        .start()
+        .await
+        .unwrap();
     assert!(admits(&limiter, "r", "2001:db8::1").await);
     assert!(!admits(&limiter, "r", "2001:db8::2").await);
     assert!(admits(&limiter, "r", "2001:db8:1::1").await);
@@ -35,7 +39,9 @@ async fn ipv6_clients_are_counted_by_network_and_other_text_is_an_error() {
 
 #[tokio::test]
 async fn invalid_settings_are_reported_together_with_their_methods() {
-    let builder = node("a b").rule("r", "ip", ["5/fortnight"]).seeds(["no-port"]);
+    let builder = loopback_node_builder("a b")
+        .rule("r", "ip", ["5/fortnight"])
+        .seeds(["no-port"]);
     let error = builder.start().await.unwrap_err().to_string();
     for part in [
         "RateLimiter::builder",
@@ -45,10 +51,14 @@ async fn invalid_settings_are_reported_together_with_their_methods() {
     ] {
         assert!(error.contains(part), "{part} is not in {error}");
     }
-    let both = node("a").config("rules: [{name: f, windows: [1/year]}]");
+    let both = loopback_node_builder("a").config("rules: [{name: f, windows: [1/year]}]");
     let error = both.rule("r", "ip", ["1/year"]).start().await.unwrap_err();
     assert!(error.to_string().contains("cannot be combined"), "{error}");
-    let error = node("a").key("not a key").start().await.unwrap_err();
+    let error = loopback_node_builder("a")
+        .key("not a key")
+        .start()
+        .await
+        .unwrap_err();
     assert!(matches!(error, Error::Cluster(_)), "{error}");
 }
 
@@ -75,7 +85,7 @@ async fn a_rule_that_would_not_be_enforced_as_written_fails_the_start() {
             "`limits.deny`",
         ),
     ] {
-        let error = node("a").config(yaml).start().await.unwrap_err();
+        let error = loopback_node_builder("a").config(yaml).start().await.unwrap_err();
         assert!(matches!(error, Error::UnsupportedRule { .. }), "{error}");
         assert!(error.to_string().contains(setting), "{error}");
     }
@@ -85,8 +95,8 @@ async fn a_rule_that_would_not_be_enforced_as_written_fails_the_start() {
 async fn a_shared_configuration_may_have_rules_that_the_application_does_not_use() {
     let yaml = "rules: [{name: app, windows: [1/year]}, {name: gateway, by: path, windows: [1/year]}]";
     for builder in [
-        node("a"),
-        node("a").uses(["app"]),
+        loopback_node_builder("a"),
+        loopback_node_builder("a").uses(["app"]),
         RateLimiter::local().uses(["app"]),
     ] {
         let limiter = builder.config(yaml).start().await.unwrap();
@@ -102,8 +112,8 @@ async fn a_shared_configuration_may_have_rules_that_the_application_does_not_use
         );
     }
     for builder in [
-        node("a").uses(["gateway"]),
-        node("a").uses(["typo"]),
+        loopback_node_builder("a").uses(["gateway"]),
+        loopback_node_builder("a").uses(["typo"]),
         RateLimiter::local(),
     ] {
         let error = builder.config(yaml).start().await.unwrap_err();
@@ -139,8 +149,8 @@ async fn a_local_limiter_takes_no_peers_and_a_taken_port_points_to_it() {
         let error = builder.start().await.unwrap_err().to_string();
         assert!(error.contains("a local limiter has no peers"), "{error}");
     }
-    let first = node("a").start().await.unwrap();
-    let error = node("b")
+    let first = loopback_node_builder("a").start().await.unwrap();
+    let error = loopback_node_builder("b")
         .gossip(first.gossip_address())
         .start()
         .await
@@ -152,7 +162,11 @@ async fn a_local_limiter_takes_no_peers_and_a_taken_port_points_to_it() {
 async fn nothing_is_admitted_after_shutdown() {
     // Spawned, so that this fails to compile unless the futures are `Send`.
     let limiter = tokio::spawn(async {
-        let limiter = node("a").rule("r", "all", ["9/year"]).start().await.unwrap();
+        let limiter = loopback_node_builder("a")
+            .rule("r", "all", ["9/year"])
+            .start()
+            .await
+            .unwrap();
         limiter.clone().shutdown().await.unwrap();
         limiter
     });

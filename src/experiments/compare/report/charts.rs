@@ -1,6 +1,6 @@
 //! Draws the charts of the HTML report as SVG. Pure.
 //!
-//! The RGB values are placeholders. [`css`] maps them to CSS variables, which the page sets for light mode, dark mode and
+//! The RGB values are placeholders. [`chart_colour_css`] maps them to CSS variables, which the page sets for light mode, dark mode and
 //! print.
 
 use std::fmt::Write as _;
@@ -52,7 +52,7 @@ pub(crate) fn css_colour(index: usize) -> String {
 
 /// Returns the CSS rules that map the placeholder colours to the page's variables: `--ink`, `--grid`, `--limit`, `--fault`,
 /// `--paper`, and `--series-0` to `--series-6`.
-pub(crate) fn css() -> String {
+pub(crate) fn chart_colour_css() -> String {
     let named = [
         (FOREGROUND, "ink"),
         (GRID_COLOUR, "grid"),
@@ -78,23 +78,23 @@ pub(crate) struct ChartLine {
     /// The label in the legend.
     pub(crate) name: String,
     /// The index of the line's colour, or `None` for a baseline.
-    pub(crate) colour: Option<usize>,
+    pub(crate) colour_index: Option<usize>,
     /// The (x, y) points, sorted by x.
     pub(crate) points: Vec<(f64, f64)>,
 }
 
-/// Draws each node's admitted requests in the current window as stacked areas, with a line for the limit. `y_max` is the end of
+/// Draws each node's admitted requests in the current window as stacked areas, with a line for the limit. `admitted_axis_max` is the end of
 /// the y axis, which all compared runs share.
-pub(crate) fn draw_admitted(
+pub(crate) fn draw_admitted_requests(
     run: &ModeResult,
     faults: &[Fault],
     duration: Duration,
     y_max: f64,
 ) -> anyhow::Result<String> {
     let label = format!("{}: requests admitted over time, by node", run.mode);
-    render(&label, |area| {
+    render_svg(&label, |area| {
         let seconds = duration.as_secs_f64();
-        let mut chart = chart(area, 0.0..seconds, 0.0..y_max)?;
+        let mut chart = build_chart(area, 0.0..seconds, 0.0..y_max)?;
         let counted = if run.windows == 0 {
             "admitted so far"
         } else {
@@ -107,7 +107,7 @@ pub(crate) fn draw_admitted(
             chart.draw_series([Rectangle::new(corners, FAULT_COLOUR.mix(0.35).filled())])?;
         }
         // Draws the highest sum first, so that each lower area is painted over the previous one.
-        let curves = stacked_counts(run, duration);
+        let curves = stacked_admitted_curves(run, duration);
         for (node, points) in curves.iter().enumerate().rev() {
             let area = AreaSeries::new(points.iter().copied(), 0.0, series_colour(node).filled());
             chart.draw_series(area.border_style(BACKGROUND.stroke_width(1)))?;
@@ -130,7 +130,7 @@ pub(crate) fn fault_intervals(
     // Gateways that count in Redis do not gossip, so partitions do not affect them.
     let mut times = match mode {
         ComparedMode::Redis => Vec::new(),
-        _ => fault::partitions(faults),
+        _ => fault::partition_intervals(faults),
     };
     times.extend(faults.iter().filter_map(|fault| match fault {
         Fault::Kill { at, .. } => Some(*at..*at + duration / 200),
@@ -139,10 +139,10 @@ pub(crate) fn fault_intervals(
     times
 }
 
-/// Returns the end of the y axis for the [`draw_admitted`] charts of `runs`, which includes the limit.
-pub(crate) fn y_max(runs: &[ModeResult], duration: Duration) -> f64 {
+/// Returns the end of the y axis for the [`draw_admitted_requests`] charts of `runs`, which includes the limit.
+pub(crate) fn admitted_axis_max(runs: &[ModeResult], duration: Duration) -> f64 {
     let peak = |run: &ModeResult| {
-        let last = stacked_counts(run, duration).pop().unwrap_or_default();
+        let last = stacked_admitted_curves(run, duration).pop().unwrap_or_default();
         let limit = run.total_limit() as f64;
         last.into_iter().map(|(_, count)| count).fold(limit, f64::max)
     };
@@ -150,7 +150,7 @@ pub(crate) fn y_max(runs: &[ModeResult], duration: Duration) -> f64 {
 }
 
 /// Returns one curve per node: its admitted count plus the counts of all earlier nodes. Counts reset with each window.
-fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
+fn stacked_admitted_curves(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
     let mut requests: Vec<_> = run.details.requests.iter().collect();
     requests.retain(|one| one.outcome == RequestOutcome::Admitted);
     requests.sort_by_key(|one| one.sent_at);
@@ -164,7 +164,7 @@ fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> 
             if window.replace(one.window_start) != Some(one.window_start) {
                 counts.fill(0);
             }
-            counts[one.node] += 1;
+            counts[one.node_index] += 1;
         }
         let mut sum = 0;
         for (curve, count) in curves.iter_mut().zip(&counts) {
@@ -176,7 +176,7 @@ fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> 
 }
 
 /// Returns the cumulative distribution of the sorted `times`, as (milliseconds, percentile) points.
-pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
+pub(crate) fn cumulative_distribution(times: &[Duration]) -> Vec<(f64, f64)> {
     let last = times.len().saturating_sub(1);
     let rank = |step: u32| last * step as usize / CURVE_STEPS as usize;
     let steps = if times.is_empty() { 0 } else { CURVE_STEPS + 1 };
@@ -189,8 +189,8 @@ pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
 pub(crate) fn draw_distributions(lines: &[ChartLine], label: &str) -> anyhow::Result<String> {
     let xs = || lines.iter().flat_map(|line| &line.points).map(|point| point.0);
     let (least, most) = (xs().fold(f64::MAX, f64::min).max(0.01), xs().fold(0.02, f64::max));
-    render(label, |area| {
-        let mut chart = chart(area, (least * 0.9..most * 1.1).log_scale(), 0.0..100.0)?;
+    render_svg(label, |area| {
+        let mut chart = build_chart(area, (least * 0.9..most * 1.1).log_scale(), 0.0..100.0)?;
         draw_axes(&mut chart, "milliseconds", "percentile")?;
         draw_lines(&mut chart, lines)
     })
@@ -205,8 +205,8 @@ pub(crate) fn draw_time_series(
 ) -> anyhow::Result<String> {
     let points = lines.iter().flat_map(|line| &line.points);
     let peak = points.map(|point| point.1).fold(1.0, f64::max);
-    render(label, |area| {
-        let mut chart = chart(area, 0.0..duration.as_secs_f64(), 0.0..peak * 1.1)?;
+    render_svg(label, |area| {
+        let mut chart = build_chart(area, 0.0..duration.as_secs_f64(), 0.0..peak * 1.1)?;
         draw_axes(&mut chart, "seconds", unit)?;
         draw_lines(&mut chart, lines)
     })
@@ -215,7 +215,7 @@ pub(crate) fn draw_time_series(
 type Area<'a> = DrawingArea<SVGBackend<'a>, plotters::coord::Shift>;
 type Chart<'a, 'b, X> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<X, RangedCoordf64>>;
 
-fn chart<'a, 'b, X: AsRangedCoord>(
+fn build_chart<'a, 'b, X: AsRangedCoord>(
     area: &'a Area<'b>,
     x: X,
     y: Range<f64>,
@@ -253,8 +253,8 @@ fn draw_lines<X: Ranged<ValueType = f64>>(
     lines: &[ChartLine],
 ) -> anyhow::Result<()> {
     for line in lines {
-        let colour = line.colour.map_or(FOREGROUND, series_colour);
-        let width = if line.colour.is_some() { 2 } else { 1 };
+        let colour = line.colour_index.map_or(FOREGROUND, series_colour);
+        let width = if line.colour_index.is_some() { 2 } else { 1 };
         let points = line.points.iter().copied();
         chart.draw_series(LineSeries::new(points, colour.stroke_width(width)))?;
     }
@@ -262,7 +262,7 @@ fn draw_lines<X: Ranged<ValueType = f64>>(
 }
 
 /// Returns the SVG that `plot` draws, with `label` for screen readers and without a fixed size.
-fn render(label: &str, plot: impl FnOnce(&Area<'_>) -> anyhow::Result<()>) -> anyhow::Result<String> {
+fn render_svg(label: &str, plot: impl FnOnce(&Area<'_>) -> anyhow::Result<()>) -> anyhow::Result<String> {
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, CHART_SIZE).into_drawing_area();

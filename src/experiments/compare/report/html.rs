@@ -5,7 +5,7 @@ use std::time::Duration;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::charts::{self, ChartLine};
-use super::summary::{Comparison, row};
+use super::summary::{Comparison, result_row};
 use crate::compare::fault;
 use crate::compare::gossip_traffic::GossipSample;
 use crate::compare::measurement::ModeResult;
@@ -16,7 +16,7 @@ const STYLE: &str = include_str!("page.css");
 ///
 /// # Errors
 /// A chart cannot be drawn.
-pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
+pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
     let sections = chart_sections(comparison)?;
     let first = &comparison.runs[0];
     let criterion = match first.upstream_received {
@@ -30,7 +30,7 @@ pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { "Weir: sync mode comparison" }
-                style { (PreEscaped(STYLE)) (PreEscaped(charts::css())) }
+                style { (PreEscaped(STYLE)) (PreEscaped(charts::chart_colour_css())) }
             }
             body {
                 h1 { "Sync mode comparison on " (first.nodes) @if first.nodes == 1 { " node" } @else { " nodes" } }
@@ -40,7 +40,7 @@ pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
                     "Requests count as admitted if " (criterion)
                     ". A ratio of 1 matches a single exact limiter."
                 }
-                (table(comparison))
+                (render_result_table(comparison))
                 @for (title, explanation, figures) in &sections {
                     section {
                         h2 { (title) }
@@ -69,15 +69,15 @@ pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
     Ok(page.into_string())
 }
 
-fn table(comparison: &Comparison) -> Markup {
+fn render_result_table(comparison: &Comparison) -> Markup {
     html! {
         div.scroll {
             table {
-                thead { tr { @for column in comparison.columns() { th scope="col" { (column) } } } }
+                thead { tr { @for column in comparison.column_names() { th scope="col" { (column) } } } }
                 tbody {
                     @for run in &comparison.runs {
                         tr {
-                            @for (index, cell) in row(run).into_iter().enumerate() {
+                            @for (index, cell) in result_row(run).into_iter().enumerate() {
                                 @if index == 0 { th scope="row" { (cell) } } @else { td { (cell) } }
                             }
                         }
@@ -89,7 +89,7 @@ fn table(comparison: &Comparison) -> Markup {
 }
 
 /// Renders a legend that shows each name with its colour.
-fn legend<'a>(names: impl Iterator<Item = (Option<usize>, &'a str)>) -> Markup {
+fn render_legend<'a>(names: impl Iterator<Item = (Option<usize>, &'a str)>) -> Markup {
     html! {
         @for (colour, name) in names {
             span.key {
@@ -104,7 +104,7 @@ fn legend<'a>(names: impl Iterator<Item = (Option<usize>, &'a str)>) -> Markup {
 }
 
 fn caption(title: &str, lines: &[ChartLine]) -> Markup {
-    html! { (title) ". " (legend(lines.iter().map(|line| (line.colour, line.name.as_str())))) }
+    html! { (title) ". " (render_legend(lines.iter().map(|line| (line.colour_index, line.name.as_str())))) }
 }
 
 /// A heading, an explanation, and figures as (caption, SVG) pairs.
@@ -113,10 +113,10 @@ type PageSection = (&'static str, Markup, Vec<(Markup, String)>);
 fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     let runs = &comparison.runs;
     let duration = Duration::from_secs_f64(comparison.duration_s);
-    let top = charts::y_max(runs, duration);
+    let top = charts::admitted_axis_max(runs, duration);
     let mut admitted = Vec::new();
     for run in runs {
-        let svg = charts::draw_admitted(run, &comparison.faults, duration, top)?;
+        let svg = charts::draw_admitted_requests(run, &comparison.faults, duration, top)?;
         admitted.push((html! { (run.mode) ": " (run.tally.admitted) " admitted, ratio " (format!("{:.3}", run.tally.ratio)) }, svg));
     }
     let names: Vec<_> = (1..=runs[0].nodes).map(|node| format!("node {node}")).collect();
@@ -134,36 +134,36 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
         @if loss > 0.0 {
             ((loss * 1e5).round() / 1e3) "% of the datagrams between nodes were dropped throughout the run. "
         }
-        (legend(nodes))
+        (render_legend(nodes))
     };
     let mut sections = vec![("Admitted requests over time", explanation, admitted)];
     let lines = |points: &dyn Fn(&ModeResult) -> Vec<(f64, f64)>| -> Vec<ChartLine> {
         let all = runs.iter().enumerate();
         let all = all.map(|(index, run)| ChartLine {
             name: run.mode.to_string(),
-            colour: Some(index),
+            colour_index: Some(index),
             points: points(run),
         });
         all.filter(|line| line.points.len() > 1).collect()
     };
     let mut costs = Vec::new();
-    let mut latencies = lines(&|run| charts::distribution(&run.details.latencies.limited));
+    let mut latencies = lines(&|run| charts::cumulative_distribution(&run.details.latencies.with_limit));
     if !latencies.is_empty() {
-        let all = runs.iter().flat_map(|run| &run.details.latencies.unlimited);
+        let all = runs.iter().flat_map(|run| &run.details.latencies.without_limit);
         let mut unlimited: Vec<_> = all.copied().collect();
         unlimited.sort_unstable();
         latencies.push(ChartLine {
             name: "no limit".to_owned(),
-            colour: None,
-            points: charts::distribution(&unlimited),
+            colour_index: None,
+            points: charts::cumulative_distribution(&unlimited),
         });
         costs.push(distribution_figure("Response latency", &latencies)?);
     }
-    let convergence = lines(&|run| charts::distribution(&run.details.convergence));
+    let convergence = lines(&|run| charts::cumulative_distribution(&run.details.convergence));
     if !convergence.is_empty() {
         costs.push(distribution_figure("Convergence time", &convergence)?);
     }
-    let gossip = lines(&|run| bytes_over_time(&run.details.gossip));
+    let gossip = lines(&|run| gossip_bandwidth_series(&run.details.gossip_samples));
     if !gossip.is_empty() {
         let title = "Gossip traffic";
         let svg = charts::draw_time_series(&gossip, duration, "kB/s", title)?;
@@ -184,10 +184,10 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
 }
 
 /// Returns the traffic between consecutive samples, in kilobytes per second.
-fn bytes_over_time(samples: &[GossipSample]) -> Vec<(f64, f64)> {
+fn gossip_bandwidth_series(samples: &[GossipSample]) -> Vec<(f64, f64)> {
     let pairs = samples.windows(2).map(|pair| {
         let time = (pair[1].elapsed - pair[0].elapsed).as_secs_f64();
-        let rate = (pair[1].bytes - pair[0].bytes) / time.max(0.001) / 1_000.0;
+        let rate = (pair[1].sent_bytes_total - pair[0].sent_bytes_total) / time.max(0.001) / 1_000.0;
         (pair[1].elapsed.as_secs_f64(), rate)
     });
     pairs.collect()
@@ -207,7 +207,7 @@ mod tests {
     use crate::compare::statistics::AdmissionStats;
 
     /// Returns the page for a run with `flags` whose upstream received `upstream_received` requests.
-    fn page(flags: &[&str], upstream_received: Option<u64>) -> String {
+    fn render_test_page(flags: &[&str], upstream_received: Option<u64>) -> String {
         let args = CompareArgs::from_flags(flags);
         let run = ModeResult {
             mode: ComparedMode::AsItIs,
@@ -230,18 +230,18 @@ mod tests {
             faults: Vec::new(),
             details: ChartData::default(),
         };
-        html(&Comparison::new(&args, vec![run])).unwrap()
+        render_page(&Comparison::new(&args, vec![run])).unwrap()
     }
 
     #[test]
     fn it_claims_only_what_was_seen_and_shades_only_what_has_a_time() {
         let received = "count as admitted if they reached the upstream";
-        assert!(page(&[], Some(0)).contains(received));
-        assert!(!page(&["--target", "http://127.0.0.1:8000"], None).contains(received));
-        let lossy = page(&["--fault", "loss:7%"], Some(0));
+        assert!(render_test_page(&[], Some(0)).contains(received));
+        assert!(!render_test_page(&["--target", "http://127.0.0.1:8000"], None).contains(received));
+        let lossy = render_test_page(&["--fault", "loss:7%"], Some(0));
         assert!(!lossy.contains("shading"));
         assert!(lossy.contains("7% of the datagrams") && lossy.contains("--fault loss:7% "));
-        let cut = page(
+        let cut = render_test_page(
             &["--fault", "partition:1s..2s", "--limit-by", "query:the key"],
             Some(0),
         );

@@ -4,7 +4,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 use weir_core::WindowLimit;
 
-use crate::args::duration_argument;
+use crate::args::format_duration_argument;
 use crate::compare::args::CompareArgs;
 use crate::compare::fault::Fault;
 use crate::compare::measurement::ModeResult;
@@ -33,7 +33,7 @@ impl Comparison {
     /// Creates the comparison from the flags and the results of their runs.
     pub(crate) fn new(args: &CompareArgs, runs: Vec<ModeResult>) -> Self {
         Self {
-            command: command(args),
+            command: reproducing_command_line(args),
             version: env!("CARGO_PKG_VERSION"),
             runs,
             duration_s: args.duration.as_secs_f64(),
@@ -43,11 +43,11 @@ impl Comparison {
     }
 
     /// Returns the result table, with one column per mode so that it fits a terminal.
-    pub(crate) fn table(&self) -> Table {
+    pub(crate) fn result_table(&self) -> Table {
         let mut table = Table::new();
         table.load_style(presets::UTF8_FULL_CONDENSED);
-        let runs: Vec<_> = self.runs.iter().map(row).collect();
-        for (index, name) in self.columns().into_iter().enumerate() {
+        let runs: Vec<_> = self.runs.iter().map(result_row).collect();
+        for (index, name) in self.column_names().into_iter().enumerate() {
             let cells = runs.iter().map(|run| run[index].clone());
             let line = std::iter::once(name.to_owned()).chain(cells);
             if index == 0 {
@@ -62,19 +62,22 @@ impl Comparison {
         table
     }
 
-    /// Returns the names of the cells of a [`row`].
-    pub(crate) fn columns(&self) -> Vec<&'static str> {
-        let first = self.runs.first().map(cells).unwrap_or_default();
+    /// Returns the names of the cells of a [`result_row`].
+    pub(crate) fn column_names(&self) -> Vec<&'static str> {
+        let first = self.runs.first().map(named_result_cells).unwrap_or_default();
         first.into_iter().map(|(name, _)| name).collect()
     }
 }
 
-/// Returns the table cells of one run, in the order of [`Comparison::columns`].
-pub(crate) fn row(run: &ModeResult) -> Vec<String> {
-    cells(run).into_iter().map(|(_, cell)| cell).collect()
+/// Returns the table cells of one run, in the order of [`Comparison::column_names`].
+pub(crate) fn result_row(run: &ModeResult) -> Vec<String> {
+    named_result_cells(run)
+        .into_iter()
+        .map(|(_, cell)| cell)
+        .collect()
 }
 
-fn cells(run: &ModeResult) -> Vec<(&'static str, String)> {
+fn named_result_cells(run: &ModeResult) -> Vec<(&'static str, String)> {
     let tally = &run.tally;
     let both = |times: Option<Percentiles>| {
         times.map_or_else(
@@ -113,7 +116,7 @@ fn cells(run: &ModeResult) -> Vec<(&'static str, String)> {
 }
 
 /// Returns the command line that reproduces the comparison.
-fn command(args: &CompareArgs) -> String {
+fn reproducing_command_line(args: &CompareArgs) -> String {
     let mut words = vec!["weir compare".to_owned()];
     let mut flag = |name: &str, value: String| words.push(format!("--{name} {}", shell_quote(&value)));
 
@@ -123,12 +126,12 @@ fn command(args: &CompareArgs) -> String {
         flag("target", args.targets.join(","));
     }
     flag("limit", args.limit.to_string());
-    if let Some(delay) = args.response_time() {
-        flag("upstream-delay", duration_argument(delay));
+    if let Some(delay) = args.upstream_response_time() {
+        flag("upstream-delay", format_duration_argument(delay));
     }
     flag("limit-by", args.limit_by.to_string());
     flag("rate", args.rate.to_string());
-    flag("duration", duration_argument(args.duration));
+    flag("duration", format_duration_argument(args.duration));
     flag("pattern", args.pattern.to_string());
     flag("clients", args.clients.to_string());
     flag("modes", comma_separated(&args.modes));

@@ -11,4 +11,4 @@ pub(super) mod precedence;
 pub(super) mod shared_hosts;
 
 pub(super) use draft::RouteDraft;
-pub(super) use precedence::PathClaim;
+pub(super) use precedence::PathPrecedence;

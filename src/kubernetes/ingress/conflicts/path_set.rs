@@ -22,8 +22,8 @@ pub(crate) struct PathSet<'p> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PrefixCoverage {
     Exact,
-    Segments,
-    All,
+    WholeSegments,
+    AnySuffix,
     Unknown,
 }
 
@@ -31,9 +31,9 @@ impl<'p> PathSet<'p> {
     pub(crate) fn new(path: &'p Path) -> Self {
         let (prefix, coverage) = match path {
             Path::Exact(text) => (text.clone(), PrefixCoverage::Exact),
-            Path::Prefix(text) if text != "/" => (text.clone(), PrefixCoverage::Segments),
-            Path::Prefix(text) | Path::StartsWith(text) => (text.clone(), PrefixCoverage::All),
-            Path::Regex(pattern) => analyze_regex(pattern),
+            Path::Prefix(text) if text != "/" => (text.clone(), PrefixCoverage::WholeSegments),
+            Path::Prefix(text) | Path::StartsWith(text) => (text.clone(), PrefixCoverage::AnySuffix),
+            Path::Regex(pattern) => regex_prefix_and_coverage(pattern),
         };
         let prefix = if prefix.is_empty() {
             "/".to_owned()
@@ -52,7 +52,7 @@ impl<'p> PathSet<'p> {
     }
 
     pub(crate) fn matches_all(&self) -> bool {
-        self.coverage == PrefixCoverage::All && self.prefix == "/"
+        self.coverage == PrefixCoverage::AnySuffix && self.prefix == "/"
     }
 
     pub(crate) fn is_regex(&self) -> bool {
@@ -60,7 +60,7 @@ impl<'p> PathSet<'p> {
     }
 
     /// Whether the path explicitly names ACME challenges, instead of merely including their paths.
-    pub(crate) fn is_for_acme(&self) -> bool {
+    pub(crate) fn is_acme_challenge(&self) -> bool {
         let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text) | Path::Regex(text)) = self.path;
         text.replace('\\', "").contains("/acme-challenge")
     }
@@ -70,8 +70,8 @@ impl<'p> PathSet<'p> {
         path.strip_prefix(&self.prefix)
             .is_some_and(|rest| match self.coverage {
                 PrefixCoverage::Exact => rest.is_empty(),
-                PrefixCoverage::Segments => rest.is_empty() || rest.starts_with('/'),
-                PrefixCoverage::All | PrefixCoverage::Unknown => true,
+                PrefixCoverage::WholeSegments => rest.is_empty() || rest.starts_with('/'),
+                PrefixCoverage::AnySuffix | PrefixCoverage::Unknown => true,
             })
     }
 
@@ -93,7 +93,7 @@ impl<'p> PathSet<'p> {
     pub(crate) fn covers(&self, other: &Self) -> bool {
         match self.coverage {
             PrefixCoverage::Exact => other.is_exact() && self.prefix == other.prefix,
-            PrefixCoverage::Segments | PrefixCoverage::All => self.may_contain(&other.prefix),
+            PrefixCoverage::WholeSegments | PrefixCoverage::AnySuffix => self.may_contain(&other.prefix),
             PrefixCoverage::Unknown => self.path == other.path,
         }
     }
@@ -107,7 +107,7 @@ impl<'p> PathSet<'p> {
     }
 }
 
-fn analyze_regex(pattern: &str) -> (String, PrefixCoverage) {
+fn regex_prefix_and_coverage(pattern: &str) -> (String, PrefixCoverage) {
     let (prefix, _, inner) = literal_prefix(pattern);
     let is_open_ended = pattern.ends_with(".*");
     // The pattern of a protected path writes `$` in this form.
@@ -124,9 +124,9 @@ fn analyze_regex(pattern: &str) -> (String, PrefixCoverage) {
         })
     };
     let coverage = if is_in(&PREFIX_REGEX_ENDINGS) {
-        PrefixCoverage::All
+        PrefixCoverage::AnySuffix
     } else if is_in(&SEGMENT_REGEX_ENDINGS) && !prefix.is_empty() {
-        PrefixCoverage::Segments
+        PrefixCoverage::WholeSegments
     } else {
         PrefixCoverage::Unknown
     };

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use weir_config::required_prefix;
 
 use super::draft::RouteDraft;
-use crate::gateway_api::Tenancy;
+use crate::gateway_api::HostSharingPolicy;
 use crate::ingress::resource::Ingress;
 use crate::ingress::routes::{PathEntry, RouteSource};
 use crate::resources::Hostname;
@@ -17,7 +17,7 @@ use crate::route_model::Path;
 
 /// A group of Ingresses whose relative order is defined.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum OrderGroup<'i> {
+enum PrecedenceGroup<'i> {
     Kong,
     Nginx,
     /// The Ingresses of Weir's own class in this namespace.
@@ -25,9 +25,9 @@ enum OrderGroup<'i> {
 }
 
 /// The properties of a path that decide its tier.
-pub(crate) struct PathClaim<'i> {
+pub(crate) struct PathPrecedence<'i> {
     ingress: &'i Ingress<'i>,
-    group: OrderGroup<'i>,
+    group: PrecedenceGroup<'i>,
     path_text: &'i str,
     /// The common prefix of all request paths that match, in lowercase.
     prefix: String,
@@ -35,10 +35,10 @@ pub(crate) struct PathClaim<'i> {
     is_regex: bool,
     /// Whether only some of the paths that start with `prefix` may match.
     is_partial_prefix: bool,
-    is_protected: bool,
+    may_restrict_access: bool,
 }
 
-impl<'i> PathClaim<'i> {
+impl<'i> PathPrecedence<'i> {
     /// Returns `None` for a default backend, which stays in the lowest tier.
     pub(crate) fn new(ingress: &'i Ingress<'i>, entry: &PathEntry<'i>, matched: &Path) -> Option<Self> {
         let written = &*entry.path?.path;
@@ -53,17 +53,17 @@ impl<'i> PathClaim<'i> {
         };
         Some(Self {
             ingress,
-            group: match (ingress.options.is_kong, ingress.options.is_nginx) {
-                (true, _) => OrderGroup::Kong,
-                (_, true) => OrderGroup::Nginx,
-                _ => OrderGroup::Namespace(&ingress.object.name.namespace),
+            group: match (ingress.options.is_kong_class, ingress.options.is_nginx_class) {
+                (true, _) => PrecedenceGroup::Kong,
+                (_, true) => PrecedenceGroup::Nginx,
+                _ => PrecedenceGroup::Namespace(&ingress.object.name.namespace),
             },
             path_text: written,
             prefix: prefix.to_ascii_lowercase(),
             is_exact: matches!(matched, Path::Exact(_)),
             is_regex: matches!(matched, Path::Regex(_)),
             is_partial_prefix: is_partial,
-            is_protected: ingress.may_restrict_access(),
+            may_restrict_access: ingress.may_restrict_access(),
         })
     }
 
@@ -94,19 +94,19 @@ impl<'i> PathClaim<'i> {
         let limits = competing.filter_map(|other| match other.group == self.group {
             // Within one tier, the group's own order decides.
             true => Some(level(other)),
-            false => (!self.is_protected).then(|| level(other) - 1),
+            false => (!self.may_restrict_access).then(|| level(other) - 1),
         });
         limits.fold(above().map(level).max().unwrap_or(0), usize::min)
     }
 }
 
 /// Sets the tiers of `routes` on the hosts that need them, and adds a note to each path that yields to a protected one.
-pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy) {
+pub(crate) fn assign_precedence_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &HostSharingPolicy) {
     let mut by_host = BTreeMap::<(&Hostname, &str), Vec<_>>::new();
     for (
         index,
         RouteDraft {
-            path_claim: claim,
+            path_precedence: claim,
             route,
             ..
         },
@@ -114,7 +114,7 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
     {
         for host in &route.hostnames {
             let claims = by_host
-                .entry((host, tenancy.tenant(host, &route.name.namespace)))
+                .entry((host, tenancy.tenant_on_host(host, &route.name.namespace)))
                 .or_default();
             claims.extend(claim.as_ref().map(|claim| (index, claim)));
         }
@@ -126,7 +126,7 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
             continue;
         }
         let protected: Vec<_> = all()
-            .filter(|claim| claim.is_protected && !claim.is_exact)
+            .filter(|claim| claim.may_restrict_access && !claim.is_exact)
             .collect();
         let mut regexes = all().filter(|claim| claim.is_regex);
         if !regexes.any(|claim| protected.iter().any(|other| claim.may_bypass(other))) {
@@ -137,7 +137,7 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
         let is_own_snippet = |draft: &RouteDraft<'_, '_>| {
             draft.source == RouteSource::Snippet
                 && draft.route.hostnames.contains(host)
-                && tenancy.tenant(host, &draft.route.name.namespace) == tenant
+                && tenancy.tenant_on_host(host, &draft.route.name.namespace) == tenant
         };
         let drafts = routes.iter().enumerate();
         let snippets = drafts.filter(|(_, draft)| is_own_snippet(draft));
@@ -146,7 +146,7 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
             let tier = claim.tier(&protected);
             // A shorter literal path yields to a longer one on any host.
             let could_win =
-                |other: &PathClaim<'_>| claim.is_regex || claim.prefix.len() >= other.prefix.len();
+                |other: &PathPrecedence<'_>| claim.is_regex || claim.prefix.len() >= other.prefix.len();
             let mut others = protected.iter().zip(&protected_tiers);
             let winner = others
                 .find(|(other, other_tier)| **other_tier > tier && claim.overlaps(other) && could_win(other));
@@ -160,7 +160,7 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
             // Neither of two protected paths in one tier yields, so the router's order picks one access control.
             let mut others = protected.iter().zip(&protected_tiers);
             let competitor = others.find(|(other, other_tier)| {
-                claim.is_protected && **other_tier == tier && claim.may_bypass(other)
+                claim.may_restrict_access && **other_tier == tier && claim.may_bypass(other)
             });
             let note = note.or_else(|| {
                 let (other, _) = competitor?;

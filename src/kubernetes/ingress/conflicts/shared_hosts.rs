@@ -16,10 +16,10 @@ use weir_config::document::Item;
 
 use super::draft::RouteDraft;
 use super::path_set::PathSet;
-use crate::gateway_api::Tenancy;
+use crate::gateway_api::HostSharingPolicy;
 use crate::ingress::resource::Ingress;
 use crate::ingress::routes::RouteSource;
-use crate::kong::Restrictions;
+use crate::kong::RestrictingPluginLookup;
 use crate::limit_policy::LimitPolicies;
 use crate::report::{Diagnostics, Warnings};
 use crate::resources::{Hostname, Kind, Name, Objects};
@@ -39,7 +39,7 @@ struct HostMatch<'d> {
     /// Whether the route also has a match for plain HTTP only, which outranks other regular expressions.
     has_http_match: bool,
     is_rate_limited: bool,
-    /// Whether this is the exact path of an HTTP-01 challenge, without a plugin that could undo the [`sandbox`].
+    /// Whether this is the exact path of an HTTP-01 challenge, without a plugin that could undo the [`isolate_from_browser_origin`].
     is_acme_solver: bool,
     /// The precedence of the route's namespace on this host. A higher rank wins.
     namespace_rank: isize,
@@ -49,11 +49,11 @@ struct HostMatch<'d> {
 struct SharedHost<'d> {
     name: &'d Hostname,
     objects: &'d Objects,
-    restrictions: &'d Restrictions,
+    restrictions: &'d RestrictingPluginLookup,
     /// The paths on this host that `auth-url` annotations point to, each with its Ingress.
-    auth_paths: &'d [(String, &'d Ingress<'d>)],
+    auth_url_paths: &'d [(String, &'d Ingress<'d>)],
     /// The matches of the namespaces added so far, by path prefix.
-    older_matches: BTreeMap<String, Vec<HostMatch<'d>>>,
+    older_matches_by_prefix: BTreeMap<String, Vec<HostMatch<'d>>>,
     rank_range: (isize, isize),
 }
 
@@ -63,9 +63,9 @@ enum RouteChange {
     /// Drops the host's 404 route, because a newer namespace matches all requests.
     Drop404Route,
     AddNote(String),
-    SetTier(usize),
-    /// Applies the [`sandbox`].
-    Sandbox,
+    SetPrecedenceTier(usize),
+    /// Applies the [`isolate_from_browser_origin`].
+    IsolateFromBrowserOrigin,
     /// The route gets the requests for `path`, which the route at the index `older` matches too.
     ShadowsOlderRoute {
         path: String,
@@ -77,7 +77,7 @@ enum RouteChange {
 /// Returns advisories about the requests that newer namespaces still take from older ones.
 pub(crate) fn restrict_newer_paths(
     drafts: &mut [RouteDraft<'_, '_>],
-    (tenancy, restrictions): (&Tenancy, &Restrictions),
+    (tenancy, restrictions): (&HostSharingPolicy, &RestrictingPluginLookup),
     (limits, objects): (&LimitPolicies<'_>, &Objects),
     diagnostics: &mut Diagnostics,
 ) -> Warnings {
@@ -85,11 +85,11 @@ pub(crate) fn restrict_newer_paths(
     let mut auth_paths = BTreeMap::<Hostname, Vec<_>>::new();
     for (index, RouteDraft { ingress, route, .. }) in drafts.iter().enumerate() {
         for host in &route.hostnames {
-            let tenant = tenancy.tenant(host, &route.name.namespace);
+            let tenant = tenancy.tenant_on_host(host, &route.name.namespace);
             let tenants = hosts.entry(host).or_default();
             tenants.entry(tenant).or_default().push(index);
-            if let Some(auth) = &ingress.options.auth
-                && let (name, path) = auth.endpoint(&host.to_string())
+            if let Some(auth) = &ingress.options.external_auth
+                && let (name, path) = auth.url_host_and_path(&host.to_string())
                 && let Some(name) = Hostname::parse(&name)
             {
                 let paths = auth_paths.entry(name).or_default();
@@ -116,8 +116,8 @@ pub(crate) fn restrict_newer_paths(
             name,
             objects,
             restrictions,
-            auth_paths: auth_paths.get(name).map_or(&[], Vec::as_slice),
-            older_matches: BTreeMap::new(),
+            auth_url_paths: auth_paths.get(name).map_or(&[], Vec::as_slice),
+            older_matches_by_prefix: BTreeMap::new(),
             rank_range: (0, 0),
         };
         let host_changes = host.plan_changes(tenants.into_values().collect(), drafts, limits);
@@ -134,12 +134,12 @@ pub(crate) fn restrict_newer_paths(
                 advise(ingress.object.name, drafts[older].route.name, requests);
                 continue;
             }
-            RouteChange::SetTier(tier) => {
+            RouteChange::SetPrecedenceTier(tier) => {
                 route.host_ranks.insert(host, tier);
                 continue;
             }
-            RouteChange::Sandbox => {
-                sandbox(route);
+            RouteChange::IsolateFromBrowserOrigin => {
+                isolate_from_browser_origin(route);
                 continue;
             }
             // The newer namespace that would take all requests loses its routes.
@@ -154,7 +154,7 @@ pub(crate) fn restrict_newer_paths(
             }
             RouteChange::AddNote(message) => message,
         };
-        ingress.warn_shadowed(message, diagnostics);
+        ingress.warn_shadowed_path(message, diagnostics);
     }
     advice
 }
@@ -216,7 +216,7 @@ impl<'d> SharedHost<'d> {
                 let mut overlapping = self.overlapping(newer);
                 newer.is_acme_solver && overlapping.any(|older| older.is_restricted_for(newer))
             });
-            changes.extend(exempt.map(|newer| (newer.route_index, RouteChange::Sandbox)));
+            changes.extend(exempt.map(|newer| (newer.route_index, RouteChange::IsolateFromBrowserOrigin)));
             let takes_all = |one: &HostMatch<'_>| one.paths.matches_all() && !one.has_conditions;
             if entries.iter().any(takes_all) {
                 let dropped = unmatched.drain(..);
@@ -233,7 +233,7 @@ impl<'d> SharedHost<'d> {
             let ranked = |index| (index, (layer, current_tier(index).unwrap_or(0)));
             ranks.extend(claiming.into_iter().map(ranked));
             for mut entry in entries.into_iter().chain(challenges) {
-                let matches = self.older_matches.entry(entry.paths.prefix.clone());
+                let matches = self.older_matches_by_prefix.entry(entry.paths.prefix.clone());
                 entry.namespace_rank = layer;
                 matches.or_default().push(entry);
             }
@@ -242,12 +242,12 @@ impl<'d> SharedHost<'d> {
             let distinct: BTreeSet<_> = ranks.iter().map(|(_, rank)| *rank).collect();
             let tiers: BTreeMap<_, _> = distinct.into_iter().zip(1..).collect();
             for (index, rank) in &ranks {
-                changes.push((*index, RouteChange::SetTier(tiers[rank])));
+                changes.push((*index, RouteChange::SetPrecedenceTier(tiers[rank])));
             }
         }
         // Within one tier, an exact path comes first anyway.
         if has_any_tier || self.rank_range != (0, 0) {
-            let to_top_tier = |index| (index, RouteChange::SetTier(usize::MAX));
+            let to_top_tier = |index| (index, RouteChange::SetPrecedenceTier(usize::MAX));
             changes.extend(solvers.into_iter().map(to_top_tier));
         }
         changes
@@ -261,7 +261,7 @@ impl<'d> SharedHost<'d> {
     ) -> Vec<HostMatch<'d>> {
         let matches = || draft.route.rules.iter().flat_map(|rule| &rule.matches);
         let has_http_match = matches().any(|one| one.is_plain_http);
-        let (options, mut services) = (&draft.ingress.options, draft.route.services.iter());
+        let (options, mut services) = (&draft.ingress.options, draft.route.referenced_services.iter());
         let has_plugins = options.has_restricting_plugins
             || services.any(|name| self.restrictions.is_service_restricted(name, self.objects));
         let is_limited = has_plugins || options.is_rate_limited() || limits.has_policy_for(&draft.route);
@@ -270,7 +270,7 @@ impl<'d> SharedHost<'d> {
             ingress: draft.ingress,
             source: draft.source,
             paths: PathSet::new(&one.path),
-            has_conditions: one.has_conditions(),
+            has_conditions: one.has_non_path_conditions(),
             has_http_match,
             is_rate_limited: is_limited,
             is_acme_solver: draft.source == RouteSource::Path && one.path.is_acme_challenge() && !has_plugins,
@@ -282,9 +282,10 @@ impl<'d> SharedHost<'d> {
     /// Returns the matches of older namespaces that may overlap `newer`.
     fn overlapping<'s>(&'s self, newer: &'s HostMatch<'d>) -> impl Iterator<Item = &'s HostMatch<'d>> {
         let prefix = &*newer.paths.prefix;
-        let above = (1..prefix.len()).filter_map(|length| self.older_matches.get(prefix.get(..length)?));
+        let above =
+            (1..prefix.len()).filter_map(|length| self.older_matches_by_prefix.get(prefix.get(..length)?));
         let from_prefix = (Bound::Included(prefix), Bound::Unbounded);
-        let later = self.older_matches.range::<str, _>(from_prefix);
+        let later = self.older_matches_by_prefix.range::<str, _>(from_prefix);
         let below = later.take_while(move |(other, _)| other.starts_with(prefix));
         let candidates = above.chain(below.map(|(_, entries)| entries)).flatten();
         candidates.filter(|older| older.paths.overlaps(&newer.paths))
@@ -380,7 +381,7 @@ impl<'d> SharedHost<'d> {
             _ => !newer.paths.is_same_path(&older.paths),
         };
         let is_below = is_new && newer.paths.prefix.starts_with(&older.paths.prefix);
-        let is_exempt = newer.is_acme_solver && !older.paths.is_for_acme();
+        let is_exempt = newer.is_acme_solver && !older.paths.is_acme_challenge();
         let is_open = is_exempt || !older.is_restricted_for(newer);
         is_below && (self.delegates_auth(older, newer) || (is_open && !self.would_intercept_auth(newer)))
     }
@@ -388,15 +389,15 @@ impl<'d> SharedHost<'d> {
     /// Whether `older` relies on `newer` for its logins: the namespace of `newer` has the Service of `auth-url`, or its path
     /// has that URL or the sign-in page. The documented setups of authentik and oauth2-proxy need this.
     fn delegates_auth(&self, older: &HostMatch<'d>, newer: &HostMatch<'d>) -> bool {
-        let auth = older.ingress.options.auth.as_ref();
+        let auth = older.ingress.options.external_auth.as_ref();
         let Some(auth) = auth.filter(|_| newer.paths.prefix != "/") else {
             return false;
         };
-        if let Some((service, _)) = auth.service(self.objects) {
+        if let Some((service, _)) = auth.kubernetes_service_and_port(self.objects) {
             return service.namespace == newer.ingress.object.name.namespace;
         }
         let host = self.name.to_string();
-        let (auth_host, auth_path) = auth.endpoint(&host);
+        let (auth_host, auth_path) = auth.url_host_and_path(&host);
         let own_path = (auth_host == host).then_some(auth_path);
         let mut auth_paths = own_path.into_iter().chain(auth.sign_in_path(&host));
         auth_paths.any(|path| newer.paths.may_contain(&path.to_ascii_lowercase()))
@@ -404,7 +405,7 @@ impl<'d> SharedHost<'d> {
 
     /// Whether `newer` would answer the authentication requests of an older Ingress in another namespace.
     fn would_intercept_auth(&self, newer: &HostMatch<'d>) -> bool {
-        self.auth_paths.iter().any(|(path, ingress)| {
+        self.auth_url_paths.iter().any(|(path, ingress)| {
             let is_foreign = ingress.object.name.namespace != newer.ingress.object.name.namespace;
             is_foreign && ingress.age_rank < newer.ingress.age_rank && newer.paths.may_contain(path)
         })
@@ -417,8 +418,8 @@ impl HostMatch<'_> {
         let options = &self.ingress.options;
         self.is_rate_limited
             || self.source == RouteSource::Snippet
-            || options.closed_reason.is_some()
-            || (options.is_protected() && options.has_own_access_rules)
+            || options.fail_closed_reason.is_some()
+            || (options.has_access_control() && options.has_own_access_rules)
     }
 
     /// Whether the match has a restriction that `newer` could bypass. An access control from the ConfigMap of ingress-nginx
@@ -426,8 +427,8 @@ impl HostMatch<'_> {
     fn is_restricted_for(&self, newer: &Self) -> bool {
         let newer_options = &newer.ingress.options;
         self.is_restricted()
-            || (self.ingress.options.is_protected()
-                && (newer_options.has_own_access_rules || !newer_options.is_nginx))
+            || (self.ingress.options.has_access_control()
+                && (newer_options.has_own_access_rules || !newer_options.is_nginx_class))
     }
 
     /// Whether the router may prefer this match to `other` within one tier.
@@ -448,14 +449,14 @@ impl HostMatch<'_> {
 }
 
 /// Keeps `route` from acting in the browser origin of a protected host: it gets no credentials, sets no cookies and runs no scripts.
-fn sandbox(route: &mut Route<'_>) {
+fn isolate_from_browser_origin(route: &mut Route<'_>) {
     let origin = route.origin();
     let request = Item::of_json(&origin, &json!({"remove": ["Authorization", "Cookie"]}));
     let response = json!({"set": {"Content-Security-Policy": "sandbox"}, "remove": ["Set-Cookie"]});
     let response = Item::of_json(&origin, &response);
     for rule in &mut route.rules {
         let filters = &mut rule.action.filters;
-        let (forward, common) = (&mut filters.forward_settings, &mut filters.common_settings);
+        let (forward, common) = (&mut filters.forwarding_settings, &mut filters.common_settings);
         forward.retain(|(key, _)| !matches!(*key, "request_headers" | "session_cookie"));
         forward.push(("request_headers", request.clone()));
         common.retain(|(key, _)| *key != "response_headers");

@@ -6,7 +6,7 @@ use super::annotations::{Annotations, PREFIX};
 use super::directives::is_redundant_snippet;
 use crate::ingress::settings::{AuthService, IngressOptions};
 use crate::resources::split_list;
-use crate::validation::has_all_addresses;
+use crate::validation::covers_all_ip_addresses;
 
 /// nginx variables in `auth-signin` and their placeholders, longest first.
 const SIGN_IN_VARIABLES: [(&str, &str); 8] = [
@@ -23,21 +23,22 @@ const SIGN_IN_VARIABLES: [(&str, &str); 8] = [
 /// Whether the Ingress adds an access rule, or disables one from the ConfigMap.
 pub(crate) fn has_own_access_rules(annotations: &Annotations<'_>) -> bool {
     let global = |key| annotations.global_setting(key);
-    let restricts = |list: &str| !has_all_addresses(split_list(list));
+    let restricts = |list: &str| !covers_all_ip_addresses(split_list(list));
     let allowed = annotations
-        .explicit("allowlist-source-range")
-        .or(annotations.explicit("whitelist-source-range"));
+        .set_on_ingress("allowlist-source-range")
+        .or(annotations.set_on_ingress("whitelist-source-range"));
     ["auth-type", "auth-url", "denylist-source-range"]
         .iter()
-        .any(|name| annotations.explicit(name).is_some())
+        .any(|name| annotations.set_on_ingress(name).is_some())
         || allowed
             .is_some_and(|list| restricts(list) || global("whitelist-source-range").is_some_and(restricts))
-        || (annotations.flag("enable-global-auth") == Some(false) && global("global-auth-url").is_some())
+        || (annotations.parse_bool("enable-global-auth") == Some(false)
+            && global("global-auth-url").is_some())
 }
 
-pub(crate) fn source_ranges(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_source_ranges(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let allowed = annotations
-        .explicit("allowlist-source-range")
+        .set_on_ingress("allowlist-source-range")
         .or(annotations.get("whitelist-source-range"));
     let blocked = annotations.global_setting("block-cidrs");
     let denied = annotations
@@ -58,13 +59,13 @@ pub(crate) fn source_ranges(annotations: &Annotations<'_>, options: &mut Ingress
     options.common_settings.push(("ip_restriction", item));
 }
 
-pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    let is_global = annotations.explicit("auth-url").is_none();
+pub(crate) fn translate_external_auth(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    let is_global = annotations.set_on_ingress("auth-url").is_none();
     let get = |name: &str| match is_global {
         true => annotations.global_setting(&format!("global-{name}")),
-        false => annotations.explicit(name),
+        false => annotations.set_on_ingress(name),
     };
-    if is_global && annotations.flag("enable-global-auth") == Some(false) {
+    if is_global && annotations.parse_bool("enable-global-auth") == Some(false) {
         return;
     }
     let Some(url) = get("auth-url") else { return };
@@ -74,7 +75,7 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
             "`{PREFIX}auth-url` is supported only for Ingresses of ingress-nginx"
         ));
     }
-    let auth_snippet = annotations.explicit("auth-snippet");
+    let auth_snippet = annotations.set_on_ingress("auth-snippet");
     if auth_snippet.is_some_and(|text| !is_redundant_snippet(text)) {
         return options.fail_closed(&format!(
             "`{PREFIX}auth-snippet` is not supported and may restrict access (it can only set headers that Weir sends anyway; \
@@ -96,15 +97,15 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
     if let Some(url) = get("auth-signin") {
         service.settings.set(
             "sign_in",
-            sign_in_url(url, get("auth-signin-redirect-param").unwrap_or("rd")),
+            translate_sign_in_url(url, get("auth-signin-redirect-param").unwrap_or("rd")),
         );
     }
-    options.auth = Some(service);
+    options.external_auth = Some(service);
 }
 
 /// Converts the nginx variables in a sign-in `url`, and appends the original request URL as `parameter` unless it is already
 /// there.
-fn sign_in_url(url: &str, parameter: &str) -> String {
+fn translate_sign_in_url(url: &str, parameter: &str) -> String {
     let url = SIGN_IN_VARIABLES
         .iter()
         .fold(url.to_owned(), |url, (variable, placeholder)| {

@@ -6,11 +6,11 @@ use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::{IngressOptions, SessionCookie};
 use crate::resources::is_alphanumeric_or;
 
-pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_affinity(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.get("affinity") == Some("cookie") {
-        cookie(annotations, options);
+        translate_session_cookie(annotations, options);
     } else if let Some(variable) = annotations.get("upstream-hash-by") {
-        options.upstream_options.hash_by = hash_key(variable);
+        options.upstream_options.hash_by = hash_key_for_variable(variable);
         if options.upstream_options.hash_by.is_none() {
             options.warn_unsupported(
                 &format!("{PREFIX}upstream-hash-by: {variable}"),
@@ -20,7 +20,7 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
     }
 }
 
-fn cookie(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+fn translate_session_cookie(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let name = annotations.get("session-cookie-name").unwrap_or("INGRESSCOOKIE");
     let key = format!("cookie:{name}");
     // The key also becomes part of the upstream's name.
@@ -41,18 +41,18 @@ fn cookie(annotations: &Annotations<'_>, options: &mut IngressOptions) {
         let value = annotations.get(annotation);
         attributes.extend(value.map(|value| format!("{attribute}={value}")));
     }
-    if annotations.flag("session-cookie-secure") == Some(true) {
+    if annotations.parse_bool("session-cookie-secure") == Some(true) {
         attributes.push("Secure".to_owned());
     }
     options.upstream_options.hash_by = Some(key);
-    options.cookie = Some(SessionCookie {
+    options.session_cookie = Some(SessionCookie {
         name: name.to_owned(),
         path: annotations.get("session-cookie-path").map(str::to_owned),
         attributes,
     });
 }
 
-fn hash_key(variable: &str) -> Option<String> {
+fn hash_key_for_variable(variable: &str) -> Option<String> {
     let name = variable.strip_prefix('$')?;
     if name.len() > 64 || !is_alphanumeric_or(name, "_") {
         return None;

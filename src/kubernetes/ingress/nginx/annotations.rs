@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use weir_config::Origin;
 
-use super::config_map::{Defaults, parse_bool};
+use super::config_map::{ControllerDefaults, parse_bool};
 use crate::ingress::settings::IngressOptions;
 use crate::resources::{Name, Objects};
 
@@ -12,12 +12,12 @@ pub(crate) const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 
 /// The annotations of one Ingress, without their prefix and without empty ones.
 pub(crate) struct Annotations<'a> {
-    pub(super) explicit: BTreeMap<&'a str, &'a str>,
+    pub(super) set_on_ingress: BTreeMap<&'a str, &'a str>,
     /// The controller's defaults; only set for Ingresses that are taken over from ingress-nginx.
-    pub(super) defaults: Option<&'a Defaults>,
+    pub(super) defaults: Option<&'a ControllerDefaults>,
     pub(super) origin: &'a Origin,
     pub(super) namespace: &'a str,
-    pub(super) objects: &'a Objects,
+    pub(super) cluster_objects: &'a Objects,
 }
 
 impl<'a> Annotations<'a> {
@@ -40,17 +40,17 @@ impl<'a> Annotations<'a> {
 
     /// Returns the value of the annotation `name`, or else the controller's default.
     pub(super) fn get(&self, name: &str) -> Option<&'a str> {
-        self.explicit(name)
+        self.set_on_ingress(name)
             .or_else(|| self.defaults?.annotation_default(name))
     }
 
-    pub(super) fn explicit(&self, name: &str) -> Option<&'a str> {
-        self.explicit.get(name).copied()
+    pub(super) fn set_on_ingress(&self, name: &str) -> Option<&'a str> {
+        self.set_on_ingress.get(name).copied()
     }
 
     /// Returns a boolean annotation. As in ingress-nginx, an invalid value counts as absent.
-    pub(super) fn flag(&self, name: &str) -> Option<bool> {
-        self.explicit(name)
+    pub(super) fn parse_bool(&self, name: &str) -> Option<bool> {
+        self.set_on_ingress(name)
             .and_then(parse_bool)
             .or_else(|| parse_bool(self.defaults?.annotation_default(name)?))
     }

@@ -5,9 +5,9 @@ use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::{Canary, CanaryCondition, IngressOptions};
 use crate::route_model::{ValueMatch, WEIGHT_MAX};
 
-pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    if annotations.flag("canary") != Some(true) {
-        let mut names = annotations.explicit.keys();
+pub(crate) fn translate_canary(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    if annotations.parse_bool("canary") != Some(true) {
+        let mut names = annotations.set_on_ingress.keys();
         if names.any(|name| name.starts_with("canary-")) {
             options.warnings.push(format!(
                 "canary annotations are ignored without `{PREFIX}canary: \"true\"`"

@@ -7,11 +7,11 @@ use crate::gateway_api::{NGINX_SETTINGS_ANNOTATION, services};
 use crate::ingress::settings::{HeaderChanges, IngressOptions};
 use crate::options::{NginxConfigMap, Options};
 use crate::report::Diagnostics;
-use crate::resources::spec::core::DataObject;
+use crate::resources::spec::core::SecretOrConfigMap;
 use crate::resources::{Kind, Objects};
 
 /// The ConfigMap keys that set the default of the annotation with the same name.
-const INHERITED_KEYS: &[&str] = &[
+const ANNOTATION_DEFAULT_KEYS: &[&str] = &[
     "denylist-source-range",
     "force-ssl-redirect",
     "limit-rate",
@@ -62,63 +62,64 @@ const CLIENT_IP_KEYS: &[&str] = &[
 ];
 
 /// The maximum size of the stored copy of the settings. All annotations of an object together are limited to 256 KiB.
-const BACKUP_BYTES_MAX: usize = 128 * 1024;
+const SETTINGS_BACKUP_BYTES_MAX: usize = 128 * 1024;
 
 /// The placeholder for settings that are too large to copy.
-const TOO_LARGE_MARKER: &str = "too large";
+const BACKUP_TOO_LARGE_MARKER: &str = "too large";
 
 /// The settings that all Ingresses of ingress-nginx share.
-pub(crate) struct Defaults {
-    data: BTreeMap<String, String>,
+pub(crate) struct ControllerDefaults {
+    config_map_data: BTreeMap<String, String>,
     /// The reason why all Ingresses of ingress-nginx must reject every request, if there is one.
-    closed_reason: Option<String>,
+    fail_closed_reason: Option<String>,
     /// Whether the key `whitelist-source-range` is present but has no address.
     pub(crate) has_empty_allowlist: bool,
 }
 
 /// Returns the current ingress-nginx settings as JSON, or else the last known ones, as a backup in case the standard ConfigMap
 /// is deleted. A new pod reads the backup from the Service of the Ingresses.
-pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<String> {
+pub(crate) fn settings_backup_json(objects: &Objects, options: &Options) -> Option<String> {
     if options.nginx_config_map != NginxConfigMap::Standard || !options.take_over.contains("nginx") {
         return None;
     }
-    let Some(DataObject { mut data, .. }) = objects.parse(Kind::ConfigMap, &options.nginx_config_map.name())
+    let Some(SecretOrConfigMap { mut data, .. }) =
+        objects.parse(Kind::ConfigMap, &options.nginx_config_map.name())
     else {
         return options.last_nginx_settings.clone().or_else(|| {
-            let mut service = objects.metadata(Kind::Service, &services::ingress_service(options))?;
+            let mut service = objects.metadata(Kind::Service, &services::ingress_service_name(options))?;
             service.annotations.remove(NGINX_SETTINGS_ANNOTATION)
         });
     };
     let effective = [
-        INHERITED_KEYS,
+        ANNOTATION_DEFAULT_KEYS,
         SUPPORTED_KEYS,
         UNSUPPORTED_ACCESS_KEYS,
         SNIPPET_KEYS,
     ];
     data.retain(|key, _| effective.iter().any(|keys| keys.contains(&key.as_str())));
     let text = serde_json::to_string(&data).ok();
-    let text = text.filter(|text| text.len() <= BACKUP_BYTES_MAX);
-    Some(text.unwrap_or_else(|| TOO_LARGE_MARKER.to_owned()))
+    let text = text.filter(|text| text.len() <= SETTINGS_BACKUP_BYTES_MAX);
+    Some(text.unwrap_or_else(|| BACKUP_TOO_LARGE_MARKER.to_owned()))
 }
 
 /// Returns the data of the ConfigMap, or of its stored copy. Returns `None` if it is missing but may restrict access.
-fn load(
+fn load_config_map_data(
     objects: &Objects,
     options: &Options,
     diagnostics: &mut Diagnostics,
 ) -> Option<BTreeMap<String, String>> {
     let name = options.nginx_config_map.name();
-    if let Some(found) = objects.parse::<DataObject>(Kind::ConfigMap, &name) {
+    if let Some(found) = objects.parse::<SecretOrConfigMap>(Kind::ConfigMap, &name) {
         return Some(found.data);
     }
-    let Some(copy) = nginx_settings(objects, options) else {
+    let Some(copy) = settings_backup_json(objects, options) else {
         let is_optional = options.nginx_config_map == NginxConfigMap::Standard
             || objects.is_assumed_valid(Kind::ConfigMap, &name);
         return is_optional.then(BTreeMap::new);
     };
     let data: BTreeMap<String, String> = serde_json::from_str(&copy).ok()?;
     if !data.is_empty() {
-        let service = services::ingress_service(options);
+        let service = services::ingress_service_name(options);
         let message = format!(
             "ConfigMap `{name}` was deleted; its last settings stay in force, from the annotation `{NGINX_SETTINGS_ANNOTATION}` of Service \
              `{service}`; create it again, or name another one in `kubernetes.nginx_config_map`"
@@ -129,11 +130,11 @@ fn load(
     Some(data)
 }
 
-impl Defaults {
+impl ControllerDefaults {
     /// Reads the ConfigMap, and reports its unsupported keys as Events on it.
     pub(crate) fn read(objects: &Objects, options: &Options, diagnostics: &mut Diagnostics) -> Self {
         let name = options.nginx_config_map.name();
-        let found = load(objects, options, diagnostics);
+        let found = load_config_map_data(objects, options, diagnostics);
         let mut closed = found
             .is_none()
             .then(|| format!("ConfigMap `{name}` was not found and may restrict access"));
@@ -148,11 +149,11 @@ impl Defaults {
         }
         data.retain(|_, value| !value.trim().is_empty());
         let mut ignored = Vec::new();
-        let known_keys = [INHERITED_KEYS, SUPPORTED_KEYS, UNSUPPORTED_ACCESS_KEYS];
+        let known_keys = [ANNOTATION_DEFAULT_KEYS, SUPPORTED_KEYS, UNSUPPORTED_ACCESS_KEYS];
         for (key, value) in &data {
             let (key, is_on) = (key.as_str(), parse_bool(value.trim()) != Some(false));
             if (UNSUPPORTED_ACCESS_KEYS.contains(&key) && is_on)
-                || (SNIPPET_KEYS.contains(&key) && !directives::is_harmless(value))
+                || (SNIPPET_KEYS.contains(&key) && !directives::is_ignorable_snippet(value))
                 || (key == "global-auth-snippet" && !directives::is_redundant_snippet(value))
             {
                 closed = Some(format!(
@@ -172,14 +173,14 @@ impl Defaults {
             diagnostics.warn((Kind::ConfigMap, name), message);
         }
         Self {
-            data,
-            closed_reason: closed,
+            config_map_data: data,
+            fail_closed_reason: closed,
             has_empty_allowlist,
         }
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
-        self.data.get(key).map(|value| value.trim())
+        self.config_map_data.get(key).map(|value| value.trim())
     }
 
     /// Returns the default of the annotation `name`, for Ingresses that do not set it.
@@ -189,27 +190,27 @@ impl Defaults {
             // These defaults make the annotations' table rows apply to every Ingress.
             "denylist-source-range" => self.get(name).or(self.get("block-cidrs")),
             "enable-global-auth" => self.get("global-auth-url").and(Some("true")),
-            _ => self.get(name).filter(|_| INHERITED_KEYS.contains(&name)),
+            _ => self.get(name).filter(|_| ANNOTATION_DEFAULT_KEYS.contains(&name)),
         }
     }
 
     /// Applies the settings that have no annotation.
-    pub(crate) fn apply(&self, options: &mut IngressOptions) {
-        if let Some(reason) = &self.closed_reason {
+    pub(crate) fn apply_global_settings(&self, options: &mut IngressOptions) {
+        if let Some(reason) = &self.fail_closed_reason {
             options.fail_closed(reason);
         }
         let status = self.get("http-redirect-code").and_then(|code| code.parse().ok());
         options.https_redirect_status = status
             .filter(|status| matches!(status, 301 | 302 | 307 | 308))
             .or(options.https_redirect_status);
-        options.hsts = self.hsts();
-        options.request_headers = HeaderChanges::nginx_forwarding();
+        options.hsts_header_value = self.hsts_header_value();
+        options.request_headers = HeaderChanges::nginx_forwarding_headers();
         if let Some(snippet) = self.get("location-snippet") {
-            directives::protect_headers(snippet, options);
+            directives::prevent_header_spoofing(snippet, options);
         }
     }
 
-    fn hsts(&self) -> Option<String> {
+    fn hsts_header_value(&self) -> Option<String> {
         let flag = |key| self.get(key).and_then(parse_bool);
         let max_age = self.get("hsts-max-age");
         let seconds = max_age.and_then(|seconds| seconds.parse::<u64>().ok());

@@ -5,7 +5,7 @@ use crate::ingress::settings::IngressOptions;
 use crate::resources::matches_wildcard;
 
 /// Directives that cannot deny a request or keep it from its backend. A final `*` matches any ending.
-const HARMLESS_DIRECTIVES: &[&str] = &[
+const IGNORABLE_DIRECTIVES: &[&str] = &[
     "access_log",
     "add_header",
     "brotli*",
@@ -64,33 +64,33 @@ impl Directive {
     }
 
     /// Whether neither the directive nor its block can deny a request or keep it from its backend.
-    pub(crate) fn is_harmless(&self) -> bool {
-        is_harmless_directive(&self.words) && self.block.iter().all(Self::is_harmless)
+    pub(crate) fn is_ignorable(&self) -> bool {
+        is_ignorable_directive(&self.words) && self.block.iter().all(Self::is_ignorable)
     }
 
     /// Keeps clients from forging the request headers that the directive would set.
-    fn protect_headers(&self, options: &mut IngressOptions) {
+    fn prevent_header_spoofing(&self, options: &mut IngressOptions) {
         if let ["proxy_set_header", name, value] = self.words()[..] {
             options.request_headers.set_or_remove(name, value);
         }
         self.block
             .iter()
-            .for_each(|directive| directive.protect_headers(options));
+            .for_each(|directive| directive.prevent_header_spoofing(options));
     }
 }
 
 /// Keeps clients from forging the request headers that an ignored snippet sets.
-pub(crate) fn protect_headers(snippet: &str, options: &mut IngressOptions) {
+pub(crate) fn prevent_header_spoofing(snippet: &str, options: &mut IngressOptions) {
     for directive in parse(snippet).unwrap_or_default() {
-        directive.protect_headers(options);
+        directive.prevent_header_spoofing(options);
     }
 }
 
-pub(crate) fn is_harmless(snippet: &str) -> bool {
-    parse(snippet).is_some_and(|directives| directives.iter().all(Directive::is_harmless))
+pub(crate) fn is_ignorable_snippet(snippet: &str) -> bool {
+    parse(snippet).is_some_and(|directives| directives.iter().all(Directive::is_ignorable))
 }
 
-fn is_harmless_directive(words: &[String]) -> bool {
+fn is_ignorable_directive(words: &[String]) -> bool {
     let Some((name, arguments)) = words.split_first() else {
         return true;
     };
@@ -102,7 +102,7 @@ fn is_harmless_directive(words: &[String]) -> bool {
         }
         // This variable selects the backend.
         ("set", [variable, ..]) => variable != "$proxy_upstream_name",
-        _ => HARMLESS_DIRECTIVES
+        _ => IGNORABLE_DIRECTIVES
             .iter()
             .any(|known| matches_wildcard(known, name)),
     }
@@ -163,7 +163,7 @@ fn parse_quoted(chars: &mut impl Iterator<Item = char>, quote: char) -> Option<S
 }
 
 /// The headers that Weir sends in every authentication subrequest, with the nginx variables that have the same value.
-const SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
+const AUTH_SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
     ("x-auth-request-redirect", &["$request_uri"]),
     ("x-forwarded-for", &["$remote_addr", "$proxy_add_x_forwarded_for"]),
     ("x-forwarded-host", &["$best_http_host", "$host", "$http_host"]),
@@ -182,7 +182,7 @@ const SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
 /// Whether an `auth-snippet` only sets headers that Weir sends anyway, as those of authentik and Authelia do, or tunes buffers.
 pub(crate) fn is_redundant_snippet(text: &str) -> bool {
     let is_redundant = |directive: &Directive| match directive.words()[..] {
-        ["proxy_set_header", name, value] => SUBREQUEST_HEADERS
+        ["proxy_set_header", name, value] => AUTH_SUBREQUEST_HEADERS
             .iter()
             .any(|(known, values)| known.eq_ignore_ascii_case(name) && values.contains(&value)),
         [name, ..] => name.starts_with("proxy_buffer") || name == "proxy_busy_buffers_size",
@@ -203,7 +203,7 @@ mod tests {
             "if ($request_uri ~* css) { expires 1d; }",
             "proxy_set_header Connection \"\"; proxy_set_header X-Return $request_uri;",
         ] {
-            assert!(is_harmless(snippet), "{snippet}");
+            assert!(is_ignorable_snippet(snippet), "{snippet}");
         }
         for snippet in [
             "gzip on;deny all;",
@@ -215,7 +215,7 @@ mod tests {
             "proxy_set_header X-User \"\";",
             "add_header X \"unclosed; deny all;",
         ] {
-            assert!(!is_harmless(snippet), "{snippet}");
+            assert!(!is_ignorable_snippet(snippet), "{snippet}");
         }
     }
 }

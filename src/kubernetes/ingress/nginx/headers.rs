@@ -3,7 +3,7 @@
 use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::{BUILT_IN_HEADERS, HeaderChange, IngressOptions, is_constant_per_path};
 
-pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_header_annotations(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     for name in ["upstream-vhost", "x-forwarded-prefix"] {
         match (name, annotations.get(name)) {
             (_, None) | ("upstream-vhost", Some("$host" | "$http_host")) => {}
@@ -20,7 +20,7 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
 }
 
 /// Applies a snippet that only changes headers. Any other snippet changes nothing, and returns `None`.
-pub(crate) fn apply_snippet(directives: &[Vec<String>], options: &mut IngressOptions) -> Option<()> {
+pub(crate) fn apply_header_snippet(directives: &[Vec<String>], options: &mut IngressOptions) -> Option<()> {
     let (mut request, mut response) = (options.request_headers.clone(), options.response_headers.clone());
     let set_or_remove = |value: &str| match value {
         "" => HeaderChange::Remove,

@@ -6,18 +6,18 @@ use weir_config::document::Item;
 use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::IngressOptions;
 use crate::resources::Kind;
-use crate::resources::spec::core::DataObject;
+use crate::resources::spec::core::SecretOrConfigMap;
 
 /// A placeholder for the users of a Secret that is not in the input of `weir check`.
 const PLACEHOLDER_USER: &str = "assumed:{PLAIN}";
 
-pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    let users = match annotations.explicit("auth-type") {
-        Some("basic") => users(annotations, options),
+pub(crate) fn translate_basic_auth(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    let users = match annotations.set_on_ingress("auth-type") {
+        Some("basic") => load_htpasswd_users(annotations, options),
         Some(other) => Err(format!(
             "`{PREFIX}auth-type: {other}` is not supported; use `basic`"
         )),
-        None if annotations.explicit("auth-secret").is_none() => return,
+        None if annotations.set_on_ingress("auth-secret").is_none() => return,
         None => {
             let advice = format!("without `{PREFIX}auth-type`, no password is required, as in ingress-nginx");
             return options.advisories.push(advice);
@@ -27,7 +27,7 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
         Ok(users) => {
             let mut item = Item::section(annotations.origin);
             item.put("users", Item::texts(annotations.origin, users));
-            if let Some(realm) = annotations.explicit("auth-realm") {
+            if let Some(realm) = annotations.set_on_ingress("auth-realm") {
                 item.set("realm", realm);
             }
             options.basic_auth = Some(item);
@@ -38,26 +38,34 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
 
 /// Returns the valid lines of the htpasswd Secret. Invalid lines are reported only by position, because they may contain a
 /// password.
-fn users(annotations: &Annotations<'_>, options: &mut IngressOptions) -> Result<Vec<String>, String> {
-    let written = annotations.explicit("auth-secret");
+fn load_htpasswd_users(
+    annotations: &Annotations<'_>,
+    options: &mut IngressOptions,
+) -> Result<Vec<String>, String> {
+    let written = annotations.set_on_ingress("auth-secret");
     let name = annotations
         .secret_name(written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?)?;
     options.htpasswd_secret = Some(name.clone());
-    if annotations.objects.is_assumed_valid(Kind::Secret, &name) {
+    if annotations.cluster_objects.is_assumed_valid(Kind::Secret, &name) {
         return Ok(vec![PLACEHOLDER_USER.to_owned()]);
     }
-    let secret = annotations.objects.parse::<DataObject>(Kind::Secret, &name);
+    let secret = annotations
+        .cluster_objects
+        .parse::<SecretOrConfigMap>(Kind::Secret, &name);
     let secret = secret.ok_or_else(|| format!("htpasswd Secret `{name}` not found"))?;
-    let lines: Vec<(String, String)> = match annotations.explicit("auth-secret-type").unwrap_or("auth-file") {
+    let lines: Vec<(String, String)> = match annotations
+        .set_on_ingress("auth-secret-type")
+        .unwrap_or("auth-file")
+    {
         "auth-file" => {
-            let file = secret.decoded("auth");
+            let file = secret.decoded_value("auth");
             let file =
                 file.ok_or_else(|| format!("Secret `{name}` has no UTF-8 text under the key `auth`"))?;
             let numbered = |(index, line): (usize, &str)| (format!("line {}", index + 1), line.to_owned());
             file.lines().enumerate().map(numbered).collect()
         }
         "auth-map" => {
-            let line = |user: &String| format!("{user}:{}", secret.decoded(user).unwrap_or_default());
+            let line = |user: &String| format!("{user}:{}", secret.decoded_value(user).unwrap_or_default());
             let users = secret.data.keys();
             users.map(|user| (format!("key `{user}`"), line(user))).collect()
         }

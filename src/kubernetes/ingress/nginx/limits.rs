@@ -12,7 +12,7 @@ const BURST_MULTIPLIER: u64 = 5;
 
 /// Translates the `limit-*` annotations. nginx's `limit_req` is a token bucket, and its `limit_conn` counts the requests in
 /// flight. Both count by Ingress and address.
-pub(crate) fn rates(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_rate_limits(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let multiplier = annotations.number("limit-burst-multiplier", options);
     let multiplier = multiplier.map_or(BURST_MULTIPLIER, u64::from);
     for (label, period) in [
@@ -42,22 +42,22 @@ pub(crate) fn rates(annotations: &Annotations<'_>, options: &mut IngressOptions)
         if let Some(exempt) = allowlist.or(annotations.get("limit-whitelist")) {
             rule.put("exempt", Item::texts(annotations.origin, split_list(exempt)));
         }
-        options.limits.push((label, rule));
+        options.rate_limit_rules.push((label, rule));
     }
-    if options.limits.is_empty() {
+    if options.rate_limit_rules.is_empty() {
         return;
     }
     let advice =
         "limits apply to the whole cluster instead of each controller pod, and return 429 instead of 503";
     options.advisories.push(advice.to_owned());
-    if options.auth.is_some() || options.basic_auth.is_some() {
+    if options.external_auth.is_some() || options.basic_auth.is_some() {
         let message =
             "limits do not count requests that fail authentication; add a LimitPolicy for failed logins";
         options.warnings.push(message.to_owned());
     }
 }
 
-pub(crate) fn body_size(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_body_size_limit(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let Some(value) = annotations.get("proxy-body-size") else {
         return;
     };

@@ -14,7 +14,7 @@ use crate::resources::is_alphanumeric_or;
 use crate::route_model::normalize_path;
 
 /// The maximum number of `rewrite` and `location` directives per Ingress. Each rewrite is compared with all others.
-const DIRECTIVES_MAX: usize = 64;
+const DIRECTIVES_PER_INGRESS_MAX: usize = 64;
 
 /// The URL prefixes that denote the request's own scheme and host.
 const SAME_ORIGIN_PREFIXES: [&str; 3] = [
@@ -25,20 +25,23 @@ const SAME_ORIGIN_PREFIXES: [&str; 3] = [
 
 impl SnippetRoutes {
     /// Adds a `rewrite` or `location`. `None` if it is not supported.
-    pub(crate) fn add(&mut self, directive: &Directive, scope: AccessScope) -> Option<()> {
+    pub(crate) fn add_directive(&mut self, directive: &Directive, scope: AccessScope) -> Option<()> {
         let is_host_wide = matches!(scope, AccessScope::Host);
         match directive.words()[..] {
             ["rewrite", pattern, target] => self.rewrites.push(rewrite(pattern, target, "", is_host_wide)?),
             ["rewrite", pattern, target, flag] => {
                 self.rewrites.push(rewrite(pattern, target, flag, is_host_wide)?);
             }
-            ["location", path] if is_host_wide => self.locations.push(location("", path, &directive.block)?),
+            ["location", path] if is_host_wide => {
+                self.locations.push(parse_location("", path, &directive.block)?);
+            }
             ["location", modifier, path] if is_host_wide => {
-                self.locations.push(location(modifier, path, &directive.block)?);
+                self.locations
+                    .push(parse_location(modifier, path, &directive.block)?);
             }
             _ => return None,
         }
-        (self.rewrites.len() + self.locations.len() <= DIRECTIVES_MAX).then_some(())
+        (self.rewrites.len() + self.locations.len() <= DIRECTIVES_PER_INGRESS_MAX).then_some(())
     }
 }
 
@@ -54,7 +57,7 @@ fn rewrite(pattern: &str, target: &str, flag: &str, is_host_wide: bool) -> Optio
         .map_or((target, None), |(path, query)| (path, Some(query)));
     let (redirect, path) = match status {
         Some(status) => {
-            let mut item = redirect(target, status).filter(|_| query.is_none())?;
+            let mut item = redirect_config(target, status).filter(|_| query.is_none())?;
             let path = item.take("path")?.as_text()?.to_owned();
             (Some(item), path)
         }
@@ -67,8 +70,8 @@ fn rewrite(pattern: &str, target: &str, flag: &str, is_host_wide: bool) -> Optio
     (has_only_groups && is_anchored && Pattern::try_new(pattern).is_ok()).then_some(())?;
     Some(Rewrite {
         pattern: pattern.to_owned(),
-        path,
-        query: query.map_or(Some(Vec::new()), parameters)?,
+        target_path: path,
+        target_query: query.map_or(Some(Vec::new()), parse_query_parameters)?,
         redirect,
         is_host_wide,
         falls_through: flag.is_empty(),
@@ -81,7 +84,7 @@ fn has_top_level_alternatives(pattern: &str) -> bool {
 }
 
 /// Parses a query into parameters. Returns `None` if it has variables or needs decoding.
-fn parameters(query: &str) -> Option<Vec<(String, String)>> {
+fn parse_query_parameters(query: &str) -> Option<Vec<(String, String)>> {
     let is_plain = |text: &str| is_alphanumeric_or(text, "-._~");
     let parameter = |pair: &str| {
         let (name, value) = pair
@@ -92,7 +95,7 @@ fn parameters(query: &str) -> Option<Vec<(String, String)>> {
     query.split('&').map(parameter).collect()
 }
 
-fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location> {
+fn parse_location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location> {
     match modifier {
         "" | "=" | "^~" if path.starts_with('/') => normalize_path(path).map(drop).ok()?,
         "~" | "~*" => Pattern::try_new(path).map(drop).ok()?,
@@ -110,13 +113,13 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
             ["return", status @ ("301" | "302" | "303" | "307" | "308"), url]
                 if !url.contains(['?', '#']) =>
             {
-                let item = redirect(url, status.parse().ok()?)
+                let item = redirect_config(url, status.parse().ok()?)
                     .filter(|item| text_at(item, "path").is_some_and(|path| !path.contains('$')))?;
                 returned = returned.or(Some(LocationResponse::Redirect(item)));
             }
             ["deny", "all"] => access = access.or(Some(403)),
             ["allow", "all"] | ["internal"] => access = access.or(Some(404)),
-            _ if directive.is_harmless() => {}
+            _ if directive.is_ignorable() => {}
             _ => return None,
         }
     }
@@ -129,7 +132,7 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
 }
 
 /// The `redirect` section for `url`, whose path may have variables.
-fn redirect(url: &str, status: u16) -> Option<Item> {
+fn redirect_config(url: &str, status: u16) -> Option<Item> {
     let mut origins = SAME_ORIGIN_PREFIXES.iter();
     let path = origins.find_map(|origin| url.strip_prefix(origin)).unwrap_or(url);
     if !path.starts_with('/') {

@@ -3,7 +3,7 @@
 //! - `table`: every annotation, and how it is handled.
 //! - `translate`: applies that table to an Ingress.
 //! - `annotations`: looks up annotation values.
-//! - `config_map`: the controller's defaults.
+//! - `config_map_yaml`: the controller's defaults.
 //! - `access`: source address lists and `auth-url`.
 //! - `htpasswd`: basic authentication.
 //! - `limits`: rate, concurrency and body size limits.
@@ -33,6 +33,6 @@ mod translate;
 mod upstream;
 
 pub(crate) use annotations::PREFIX;
-pub(super) use config_map::Defaults;
-pub(crate) use config_map::nginx_settings;
-pub(super) use translate::read;
+pub(super) use config_map::ControllerDefaults;
+pub(crate) use config_map::settings_backup_json;
+pub(super) use translate::translate_annotations;

@@ -12,17 +12,17 @@ use crate::route_model::cors_origin_match;
 const DEFAULT_CORS_METHODS: &str = "GET,PUT,POST,DELETE,PATCH,OPTIONS";
 const DEFAULT_CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
 
-pub(crate) fn https_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    if annotations.flag("force-ssl-redirect") == Some(true) {
+pub(crate) fn translate_https_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    if annotations.parse_bool("force-ssl-redirect") == Some(true) {
         options.is_https_forced = true;
         options.https_redirect_status = options.https_redirect_status.or(Some(308));
-    } else if annotations.flag("ssl-redirect") == Some(false) {
+    } else if annotations.parse_bool("ssl-redirect") == Some(false) {
         options.https_redirect_status = None;
     }
 }
 
 /// Translates `temporal-redirect` and `permanent-redirect`. The temporary redirect takes precedence.
-pub(crate) fn redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let kinds = [("temporal-redirect", 302), ("permanent-redirect", 301)];
     let Some((name, status, url)) = kinds
         .into_iter()
@@ -55,8 +55,8 @@ pub(crate) fn redirect(annotations: &Annotations<'_>, options: &mut IngressOptio
     options.redirect = Some(item);
 }
 
-pub(crate) fn rewrite(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    options.uses_regex = annotations.flag("use-regex") == Some(true);
+pub(crate) fn translate_rewrite(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    options.uses_regex = annotations.parse_bool("use-regex") == Some(true);
     let Some(target) = annotations.get("rewrite-target") else {
         return;
     };
@@ -70,19 +70,19 @@ pub(crate) fn rewrite(annotations: &Annotations<'_>, options: &mut IngressOption
     options.nginx_rewrite_target = Some(target.to_owned());
 }
 
-pub(crate) fn app_root(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_app_root(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let path = annotations.get("app-root").unwrap_or_default();
-    options.app_root = Some(section_of(
+    options.app_root_redirect = Some(section_of(
         annotations.origin,
         &[("status", &302), ("path", &path)],
     ));
 }
 
-pub(crate) fn www_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    options.redirects_www = annotations.flag("from-to-www-redirect") == Some(true);
+pub(crate) fn translate_www_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    options.redirects_www = annotations.parse_bool("from-to-www-redirect") == Some(true);
 }
 
-pub(crate) fn aliases(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_host_aliases(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     for alias in annotations.get("server-alias").into_iter().flat_map(split_list) {
         match Hostname::parse(alias) {
             Some(host) => options.host_aliases.push(host),
@@ -91,8 +91,8 @@ pub(crate) fn aliases(annotations: &Annotations<'_>, options: &mut IngressOption
     }
 }
 
-pub(crate) fn cors(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    if annotations.flag("enable-cors") != Some(true) {
+pub(crate) fn translate_cors(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    if annotations.parse_bool("enable-cors") != Some(true) {
         return;
     }
     let origin = annotations.origin;
@@ -101,7 +101,7 @@ pub(crate) fn cors(annotations: &Annotations<'_>, options: &mut IngressOptions) 
     if origins.contains(&"*") {
         item.set("origins", "*");
     } else {
-        let (valid, invalid): (Vec<_>, Vec<_>) = origins.into_iter().partition(|text| is_origin(text));
+        let (valid, invalid): (Vec<_>, Vec<_>) = origins.into_iter().partition(|text| is_cors_origin(text));
         for text in invalid {
             options.warnings.push(format!(
                 "`{PREFIX}cors-allow-origin`: invalid origin `{text}` is skipped"
@@ -117,7 +117,7 @@ pub(crate) fn cors(annotations: &Annotations<'_>, options: &mut IngressOptions) 
         // Browsers reject credentials for the origin `*`.
         item.set(
             "credentials",
-            annotations.flag("cors-allow-credentials") != Some(false),
+            annotations.parse_bool("cors-allow-credentials") != Some(false),
         );
     }
     for (key, name, default) in [
@@ -134,7 +134,7 @@ pub(crate) fn cors(annotations: &Annotations<'_>, options: &mut IngressOptions) 
     options.common_settings.push(("cors", item));
 }
 
-fn is_origin(text: &str) -> bool {
+fn is_cors_origin(text: &str) -> bool {
     let is_authority = |rest: &str| !rest.is_empty() && is_alphanumeric_or(rest, "-.:*");
     text.split_once("://").is_some_and(|(_, rest)| is_authority(rest))
 }

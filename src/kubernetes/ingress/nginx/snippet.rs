@@ -1,8 +1,8 @@
 //! Applies a snippet that only changes headers, rewrites paths or answers requests.
 
 use super::annotations::AccessScope;
-use super::directives::{Directive, parse, protect_headers};
-use super::headers::apply_snippet;
+use super::directives::{Directive, parse, prevent_header_spoofing};
+use super::headers::apply_header_snippet;
 use crate::ingress::settings::IngressOptions;
 
 /// Directives that only concern nginx's own version header and error log.
@@ -10,7 +10,7 @@ const NO_OP_DIRECTIVES: [&str; 2] = ["log_not_found", "server_tokens"];
 
 /// Applies the snippet in `annotation` if it is supported, and returns whether it was. A supported snippet only changes
 /// headers, or consists of supported rewrites, locations and harmless directives.
-pub(crate) fn apply(
+pub(crate) fn translate_snippet(
     snippet: &str,
     scope: AccessScope,
     annotation: &str,
@@ -30,7 +30,7 @@ pub(crate) fn apply(
     let mut routes = options.snippet_routes.clone();
     if routing
         .iter()
-        .any(|directive| routes.add(directive, scope).is_none())
+        .any(|directive| routes.add_directive(directive, scope).is_none())
     {
         return false;
     }
@@ -39,12 +39,12 @@ pub(crate) fn apply(
         matches!(scope, AccessScope::Ingress) || !directive.words[0].ends_with("_set_header")
     };
     let words: Vec<_> = rest.iter().map(|directive| directive.words.clone()).collect();
-    if !rest.iter().all(is_inherited) || apply_snippet(&words, options).is_none() {
-        if routing.is_empty() || !rest.iter().all(|directive| directive.is_harmless()) {
+    if !rest.iter().all(is_inherited) || apply_header_snippet(&words, options).is_none() {
+        if routing.is_empty() || !rest.iter().all(|directive| directive.is_ignorable()) {
             return false;
         }
         if matches!(scope, AccessScope::Ingress) {
-            protect_headers(snippet, options);
+            prevent_header_spoofing(snippet, options);
         }
         options.warnings.push(format!(
             "only `rewrite` and `location` in `{annotation}` are applied; its other directives are ignored"

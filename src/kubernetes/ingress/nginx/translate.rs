@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use weir_config::Origin;
 
 use super::annotations::{AccessScope, Annotations, PREFIX};
-use super::config_map::Defaults;
-use super::table::{AnnotationGroup, Handling, TABLE};
+use super::config_map::ControllerDefaults;
+use super::table::{ANNOTATION_GROUPS, AnnotationGroup, AnnotationHandling};
 use super::{access, canary, directives, snippet};
 use crate::ingress::settings::IngressOptions;
 use crate::resources::{Objects, prefixed_annotations};
@@ -15,7 +15,7 @@ use crate::resources::{Objects, prefixed_annotations};
 const SIMILAR_PREFIXES: [&str; 3] = ["ingress.kubernetes.io/", "nginx.com/", "nginx.org/"];
 
 /// Parts of the names of annotations that only older versions of ingress-nginx have.
-const OBSOLETE_NAMES: [&str; 7] = [
+const OBSOLETE_ANNOTATIONS: [&str; 7] = [
     "base-url",
     "global-rate-limit",
     "grpc-backend",
@@ -26,9 +26,9 @@ const OBSOLETE_NAMES: [&str; 7] = [
 ];
 
 /// Applies `annotations` and the controller's `defaults` to `options`.
-pub(crate) fn read(
+pub(crate) fn translate_annotations(
     annotations: &BTreeMap<String, String>,
-    defaults: Option<&Defaults>,
+    defaults: Option<&ControllerDefaults>,
     (origin, namespace): (&Origin, &str),
     objects: &Objects,
     options: &mut IngressOptions,
@@ -47,29 +47,29 @@ pub(crate) fn read(
     };
 
     let annotations = Annotations {
-        explicit: prefixed_annotations(annotations, PREFIX),
+        set_on_ingress: prefixed_annotations(annotations, PREFIX),
         defaults,
         origin,
         namespace,
-        objects,
+        cluster_objects: objects,
     };
     // ingress-nginx ignores the other annotations of a canary.
-    if annotations.flag("canary") == Some(true) {
-        return canary::read(&annotations, options);
+    if annotations.parse_bool("canary") == Some(true) {
+        return canary::translate_canary(&annotations, options);
     }
-    annotations.check_empty_values(is_empty, options);
+    annotations.guard_against_empty_values(is_empty, options);
     options.has_own_access_rules = access::has_own_access_rules(&annotations);
     if let Some(defaults) = defaults {
-        defaults.apply(options);
+        defaults.apply_global_settings(options);
     }
-    for row in TABLE {
+    for row in ANNOTATION_GROUPS {
         annotations.apply(row, options);
     }
-    for name in annotations.explicit.keys() {
-        if TABLE.iter().any(|row| row.names.contains(name)) {
+    for name in annotations.set_on_ingress.keys() {
+        if ANNOTATION_GROUPS.iter().any(|row| row.names.contains(name)) {
             continue;
         }
-        if OBSOLETE_NAMES.iter().any(|part| name.contains(part)) {
+        if OBSOLETE_ANNOTATIONS.iter().any(|part| name.contains(part)) {
             options.warn_unsupported(
                 &format!("{PREFIX}{name}"),
                 "current versions of ingress-nginx ignore it too",
@@ -84,28 +84,33 @@ pub(crate) fn read(
 
 impl Annotations<'_> {
     fn apply(&self, row: &AnnotationGroup, options: &mut IngressOptions) {
-        let is_active = |value: &&str| !row.off_values.iter().any(|off| off.eq_ignore_ascii_case(value));
+        let is_active = |value: &&str| {
+            !row.disabling_values
+                .iter()
+                .any(|off| off.eq_ignore_ascii_case(value))
+        };
         let enabled_names = row.names.iter().filter(|name| !self.is_switched_off(name));
         for (name, value) in enabled_names.filter_map(|name| Some((name, self.get(name).filter(is_active)?)))
         {
             let (annotation, note) = (format!("{PREFIX}{name}"), row.note);
             match row.handling {
-                Handling::Supported(translate) => return translate(self, options),
-                Handling::NoEffect => {}
-                Handling::Unenforced => options.warn_unenforced(&annotation, note),
-                Handling::Ignored => options.warn_unsupported(&annotation, note),
-                Handling::Snippet(scope) if snippet::apply(value, scope, &annotation, options) => {}
-                Handling::Snippet(scope) if directives::is_harmless(value) => {
+                AnnotationHandling::Supported(translate) => return translate(self, options),
+                AnnotationHandling::NoEffect => {}
+                AnnotationHandling::UnenforcedLimit => options.warn_unenforced(&annotation, note),
+                AnnotationHandling::Ignored => options.warn_unsupported(&annotation, note),
+                AnnotationHandling::Snippet(scope)
+                    if snippet::translate_snippet(value, scope, &annotation, options) => {}
+                AnnotationHandling::Snippet(scope) if directives::is_ignorable_snippet(value) => {
                     if matches!(scope, AccessScope::Ingress) {
-                        directives::protect_headers(value, options);
+                        directives::prevent_header_spoofing(value, options);
                     }
                     options.warn_unsupported(&annotation, &format!("it is ignored; {note}"));
                 }
-                Handling::FailClosed(scope) | Handling::Snippet(scope) => {
+                AnnotationHandling::FailClosed(scope) | AnnotationHandling::Snippet(scope) => {
                     let reason = format!("`{annotation}` is not supported and may restrict access");
                     options.fail_closed(&format!("{reason} ({note})"));
                     if matches!(scope, AccessScope::Host) {
-                        options.host_closing_annotation.get_or_insert(annotation);
+                        options.host_fail_closed_annotation.get_or_insert(annotation);
                     }
                 }
             }
@@ -115,9 +120,9 @@ impl Annotations<'_> {
     /// Whether another annotation disables the access control `name`.
     fn is_switched_off(&self, name: &str) -> bool {
         match name {
-            "auth-tls-secret" => self.explicit("auth-tls-verify-client") == Some("off"),
+            "auth-tls-secret" => self.set_on_ingress("auth-tls-verify-client") == Some("off"),
             "enable-owasp-core-rules" | "modsecurity-snippet" => {
-                self.flag("enable-modsecurity") == Some(false)
+                self.parse_bool("enable-modsecurity") == Some(false)
             }
             _ => false,
         }
@@ -125,11 +130,11 @@ impl Annotations<'_> {
 
     /// Makes the Ingress reject all requests if an access annotation is empty, and reports empty limits. An unset Helm value
     /// yields an empty annotation, which must not remove the protection unnoticed.
-    fn check_empty_values(&self, is_empty: impl Fn(&str) -> bool, options: &mut IngressOptions) {
+    fn guard_against_empty_values(&self, is_empty: impl Fn(&str) -> bool, options: &mut IngressOptions) {
         let [allowlist, whitelist] = ["allowlist-source-range", "whitelist-source-range"];
-        let has_list = self.explicit(allowlist).or(self.get(whitelist)).is_some();
+        let has_list = self.set_on_ingress(allowlist).or(self.get(whitelist)).is_some();
         // ingress-nginx denies all clients in the first case, even if the ConfigMap has a list.
-        if is_empty(allowlist) && self.explicit(whitelist).is_none() {
+        if is_empty(allowlist) && self.set_on_ingress(whitelist).is_none() {
             options.fail_closed(&format!("`{allowlist}` has no address"));
         } else if !has_list && is_empty(whitelist) {
             options.fail_closed(&format!(
@@ -140,7 +145,7 @@ impl Annotations<'_> {
                 "`{whitelist}` in the ConfigMap has no address; to admit all clients, remove it"
             ));
         }
-        let has_global_auth = self.flag("enable-global-auth") != Some(false)
+        let has_global_auth = self.parse_bool("enable-global-auth") != Some(false)
             && self.global_setting("global-auth-url").is_some();
         // ingress-nginx denies all clients for an empty denylist. It ignores the other three, but does not document that.
         for (name, is_harmless) in [
@@ -154,7 +159,7 @@ impl Annotations<'_> {
                     "`{PREFIX}{name}` is empty; set it, or remove it to lift the restriction"
                 ));
                 if name == "auth-tls-secret" {
-                    options.host_closing_annotation = Some(format!("{PREFIX}{name}"));
+                    options.host_fail_closed_annotation = Some(format!("{PREFIX}{name}"));
                 }
             }
         }

@@ -14,14 +14,14 @@ const TUNNEL_TIMEOUT_SECS: u32 = 60 * 60;
 
 /// The largest `connect_timeout` and `idle_timeout` of an upstream, in seconds.
 const CONNECT_TIMEOUT_MAX: u32 = 5 * 60;
-const IDLE_TIMEOUT_MAX: u32 = 24 * 60 * 60;
+const IDLE_TIMEOUT_SECS_MAX: u32 = 24 * 60 * 60;
 
-pub(crate) fn protocol(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_backend_protocol(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let protocol = annotations.get("backend-protocol").unwrap_or("HTTP");
     let protocol = protocol.to_ascii_uppercase();
     match &*protocol {
         "HTTP" | "GRPC" => {}
-        "AUTO_HTTP" => options.uses_listener_scheme = true,
+        "AUTO_HTTP" => options.backend_follows_client_scheme = true,
         "HTTPS" | "GRPCS" => options.is_backend_tls = true,
         "FCGI" => options.fail_closed(&format!("`{PREFIX}backend-protocol: FCGI` is not supported")),
         _ => options.advisories.push(format!(
@@ -37,14 +37,15 @@ pub(crate) fn protocol(annotations: &Annotations<'_>, options: &mut IngressOptio
         secret: secret.and_then(|secret| secret.map_err(|reason| options.fail_closed(&reason)).ok()),
         verifies_server: annotations.get("proxy-ssl-verify") == Some("on"),
     };
-    if (options.is_backend_tls || options.uses_listener_scheme) && !options.proxy_tls.verifies_server {
+    if (options.is_backend_tls || options.backend_follows_client_scheme) && !options.proxy_tls.verifies_server
+    {
         let note = "backend certificates are not verified, as in ingress-nginx; create a BackendTLSPolicy to verify them";
         options.advisories.push(note.to_owned());
     }
 }
 
-pub(crate) fn passthrough(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    options.is_passthrough = annotations.flag("ssl-passthrough") == Some(true);
+pub(crate) fn translate_tls_passthrough(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    options.is_passthrough = annotations.parse_bool("ssl-passthrough") == Some(true);
     if options.is_passthrough {
         options.advisories.push(format!(
             "ingress-nginx ignores `{PREFIX}ssl-passthrough` unless it runs with `--enable-ssl-passthrough`; if yours does not, remove the annotation"
@@ -54,7 +55,7 @@ pub(crate) fn passthrough(annotations: &Annotations<'_>, options: &mut IngressOp
 
 /// Translates the `proxy-*-timeout` annotations. nginx's read timeout is the longest pause between two reads, before and within
 /// the response body.
-pub(crate) fn timeouts(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+pub(crate) fn translate_timeouts(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let [connect, read, send] = [
         "proxy-connect-timeout",
         "proxy-read-timeout",
@@ -65,9 +66,9 @@ pub(crate) fn timeouts(annotations: &Annotations<'_>, options: &mut IngressOptio
     // One timeout covers both directions, so its default must not undercut the send timeout.
     let read = read.unwrap_or(READ_TIMEOUT_SECS.max(send.unwrap_or_default()));
     if read != READ_TIMEOUT_SECS {
-        options.upstream_options.idle_timeout_secs = Some(read.min(IDLE_TIMEOUT_MAX));
+        options.upstream_options.idle_timeout_secs = Some(read.min(IDLE_TIMEOUT_SECS_MAX));
         let response = timeout_item(Duration::from_secs(read.into()), annotations.origin);
-        options.forward_settings.push(("response_timeout", response));
+        options.forwarding_settings.push(("response_timeout", response));
     }
     if read > TUNNEL_TIMEOUT_SECS {
         options.advisories.push(format!(

@@ -3,14 +3,14 @@
 use weir_config::document::Item;
 use weir_config::required_prefix;
 
-use super::encoding::{encoding_reject_rule, literal_percent_matches, matches};
+use super::encoding::{literal_percent_matches, matches_for_all_encodings, rule_rejecting_other_encodings};
 use super::paths::PathEntry;
-use super::rewrites::target_redirect;
-use crate::backend::{Resolver, Upstream, nginx_port, service_port};
+use super::rewrites::redirect_for_rewrite_target;
+use crate::backend::{BackendResolver, Upstream, nginx_port, service_port};
 use crate::document::section_of;
 use crate::ingress::hosts::HostSettings;
-use crate::ingress::resource::{ACME_PREFIX, Ingress, is_root};
-use crate::ingress::settings::{Variables, expand_variables};
+use crate::ingress::resource::{ACME_PREFIX, Ingress, is_root_path};
+use crate::ingress::settings::{NginxVariableValues, expand_variables};
 use crate::kong;
 use crate::resources::spec::ingress::IngressBackend;
 use crate::resources::spec::route::{BackendRef, ParentRef};
@@ -19,20 +19,20 @@ use crate::route_model::{Action, Backend, Path, Route, Rule};
 
 impl<'o> Ingress<'o> {
     /// Returns the path match and the route for the Ingress path `path`.
-    pub(crate) fn route(
+    pub(crate) fn build_route(
         &self,
         path: &PathEntry<'_>,
-        backends: Resolver<'_>,
+        backends: BackendResolver<'_>,
         parent: &ParentRef,
     ) -> Result<(Path, Route<'o>), Problem> {
         let mut route = self.empty_route(self.hostnames(path.host_name, path.host)?, parent);
         let (matched, unsupported_pattern) = self.path_match(path, &mut route.warnings)?;
-        let is_closed = self.options.closed_reason.is_some() || path.host_closed_reason().is_some();
+        let is_closed = self.options.fail_closed_reason.is_some() || path.host_fail_closed_reason().is_some();
         let mut matches = match self.matches_decoded_path() {
-            true => matches(&matched),
+            true => matches_for_all_encodings(&matched),
             false => vec![matched.clone().into()],
         };
-        if self.options.is_nginx && self.may_restrict_access() {
+        if self.options.is_nginx_class && self.may_restrict_access() {
             let written = path.path_text().unwrap_or_default();
             matches.extend(literal_percent_matches(&matched, &written));
         }
@@ -40,7 +40,7 @@ impl<'o> Ingress<'o> {
         if let Some(problem) = unsupported_pattern {
             main.reject(problem);
         } else if !is_closed {
-            match self.action(path, &matched, backends, &mut route.unresolved_ref) {
+            match self.build_action(path, &matched, backends, &mut route.unresolved_ref) {
                 Ok(action) => main.action = action,
                 Err(problem) => main.reject(problem),
             }
@@ -49,13 +49,15 @@ impl<'o> Ingress<'o> {
         route.rules.push(main);
         let label = path.label.trim_end_matches("-below");
         for rule in route.rules.iter_mut().filter(|rule| rule.label != label) {
-            rule.counter_label = Some(label.to_owned());
+            rule.rate_limit_counter_label = Some(label.to_owned());
         }
         self.add_redirects(&mut route.rules, path, &matched);
         if self.may_restrict_access() {
-            route.rules.extend(encoding_reject_rule(&path.label, &matched));
+            route
+                .rules
+                .extend(rule_rejecting_other_encodings(&path.label, &matched));
         }
-        finish_route(&mut route);
+        apply_services_and_annotations(&mut route);
         Ok((matched, route))
     }
 
@@ -64,14 +66,14 @@ impl<'o> Ingress<'o> {
         let mut hostnames = match name {
             "" => vec![Hostname::Any],
             host => vec![match Hostname::parse(host) {
-                Some(Hostname::Wildcard(parent)) if !self.options.is_kong => {
+                Some(Hostname::Wildcard(parent)) if !self.options.is_kong_class => {
                     Hostname::OneLabelWildcard(parent)
                 }
                 read => read.ok_or_else(|| unsupported(format!("invalid hostname `{host}`")))?,
             }],
         };
         if hostnames != [Hostname::Any] {
-            let aliases = match self.options.is_nginx {
+            let aliases = match self.options.is_nginx_class {
                 true => &host.aliases,
                 false => &self.options.host_aliases,
             };
@@ -91,34 +93,35 @@ impl<'o> Ingress<'o> {
             host_ranks: Default::default(),
             rules: Vec::new(),
             unresolved_ref: None,
-            services: Default::default(),
+            referenced_services: Default::default(),
             warnings: Vec::new(),
         }
     }
 
     /// Whether the backend of this path gets the TLS connections of its host.
     pub(crate) fn is_passthrough(&self, entry: &PathEntry<'_>) -> bool {
-        entry.path.is_none_or(is_root)
-            && entry.host.passthrough.owner(entry.host_name) == Ok(Some(self.object.name))
+        entry.path.is_none_or(is_root_path)
+            && entry.host.passthrough.connection_owner(entry.host_name) == Ok(Some(self.object.name))
     }
 
     pub(crate) fn is_acme_challenge(&self, entry: &PathEntry<'_>, matched: &Path) -> bool {
         matched.is_acme_challenge()
-            || (self.options.is_nginx && entry.path.is_some_and(|one| one.path.starts_with(ACME_PREFIX)))
+            || (self.options.is_nginx_class
+                && entry.path.is_some_and(|one| one.path.starts_with(ACME_PREFIX)))
     }
 
-    pub(crate) fn action(
+    pub(crate) fn build_action(
         &self,
         entry: &PathEntry<'_>,
         matched: &Path,
-        backends: Resolver<'_>,
+        backends: BackendResolver<'_>,
         unresolved: &mut Option<Problem>,
     ) -> Result<Action, Problem> {
         let (options, origin) = (&self.options, &self.origin);
         let target = entry.path.and_then(|path| options.rewrite_target_for(path));
         let redirect = options.redirect.clone();
-        let redirect = redirect.or_else(|| target_redirect(target?, matched, origin));
-        let variables = self.variables(entry.backend);
+        let redirect = redirect.or_else(|| redirect_for_rewrite_target(target?, matched, origin));
+        let variables = self.nginx_variable_values(entry.backend);
         let variables = variables.each_ref().map(String::as_str);
         let mut action = match (redirect, entry.backend) {
             (Some(redirect), _) => Action::redirect(redirect),
@@ -131,13 +134,13 @@ impl<'o> Ingress<'o> {
             }
             (None, Some(backend)) => {
                 let mut action = Action::error(NO_BACKEND_STATUS);
-                let upstream = self.upstream(entry, backend, backends);
+                let upstream = self.resolve_upstream(entry, backend, backends);
                 let upstream = upstream.map_err(|problem| *unresolved = Some(problem)).ok();
                 action.backends.push(Backend::new(upstream));
                 let common_settings = &mut action.filters.common_settings;
                 common_settings.clone_from(&options.common_settings);
-                action.filters.forward_settings = self.forwarding_settings(entry, matched, variables);
-                if let Some(auth) = &options.auth
+                action.filters.forwarding_settings = self.forwarding_settings(entry, matched, variables);
+                if let Some(auth) = &options.external_auth
                     && !self.is_acme_challenge(entry, matched)
                 {
                     let service = auth.upstream(entry.host_name, &self.object.name.namespace, backends)?;
@@ -147,7 +150,7 @@ impl<'o> Ingress<'o> {
             }
         };
         let mut headers = options.response_headers.clone();
-        if let Some(hsts) = options.hsts.as_ref().filter(|_| entry.host.has_tls) {
+        if let Some(hsts) = options.hsts_header_value.as_ref().filter(|_| entry.host.has_tls) {
             headers.set_unless_changed("Strict-Transport-Security", hsts);
         }
         if let Some(mut changes) = headers.to_item(variables, origin) {
@@ -158,7 +161,7 @@ impl<'o> Ingress<'o> {
     }
 
     /// Returns the values of the nginx variables that are constant for a path with this `backend`.
-    fn variables(&self, backend: Option<&IngressBackend>) -> [String; 4] {
+    fn nginx_variable_values(&self, backend: Option<&IngressBackend>) -> [String; 4] {
         let service = backend.and_then(|backend| backend.service.as_ref());
         [
             self.object.name.namespace.clone(),
@@ -173,19 +176,19 @@ impl<'o> Ingress<'o> {
         &self,
         entry: &PathEntry<'_>,
         matched: &Path,
-        variables: Variables<'_>,
+        variables: NginxVariableValues<'_>,
     ) -> Vec<(&'static str, Item)> {
         let (options, origin) = (&self.options, &self.origin);
         let target = entry.path.and_then(|path| options.rewrite_target_for(path));
-        let mut keys = options.forward_settings.clone();
+        let mut keys = options.forwarding_settings.clone();
         if let Some(host) = &options.upstream_host {
             let host = expand_variables(host, variables);
             keys.push(("rewrite", section_of(origin, &[("host", &host)])));
         }
-        options.rewrite(target, matched, origin, &mut keys);
+        options.add_rewrite_settings(target, matched, origin, &mut keys);
         let mut headers = options.request_headers.clone();
         if let Some(prefix) = &options.forwarded_prefix
-            && (target.is_some() || !options.is_nginx)
+            && (target.is_some() || !options.is_nginx_class)
         {
             headers.set_unless_changed("X-Forwarded-Prefix", prefix);
         }
@@ -196,7 +199,7 @@ impl<'o> Ingress<'o> {
         {
             keys.push(("basic_auth", users.clone()));
         }
-        if let Some(cookie) = &options.cookie {
+        if let Some(cookie) = &options.session_cookie {
             // A browser would never send back a cookie whose path is a pattern.
             let path = entry.path.map(|one| &*one.path);
             let path = path.filter(|path| !path.is_empty() && required_prefix(path) == *path);
@@ -209,29 +212,29 @@ impl<'o> Ingress<'o> {
     }
 
     /// Resolves a backend of this Ingress or of its canary, with the settings of this Ingress.
-    fn upstream(
+    fn resolve_upstream(
         &self,
         entry: &PathEntry<'_>,
         backend: &IngressBackend,
-        backends: Resolver<'_>,
+        backends: BackendResolver<'_>,
     ) -> Result<Upstream, Problem> {
         let Some(service) = &backend.service else {
             let message = "resource backends are not supported; use a Service";
             return Err(Problem::new("InvalidKind", message));
         };
         let namespace = &self.object.name.namespace;
-        let port = match self.options.is_nginx {
+        let port = match self.options.is_nginx_class {
             true => nginx_port(service, namespace, backends.keychain.objects),
             false => service_port(service, namespace, backends.keychain.objects),
         };
-        let reference = BackendRef::service(&service.name, port);
-        let backends = Resolver {
-            expects_tls: self.options.uses_tls(),
-            ignores_protocol_hints: self.options.is_nginx,
+        let reference = BackendRef::for_service(&service.name, port);
+        let backends = BackendResolver {
+            expects_tls: self.options.uses_backend_tls(),
+            ignores_protocol_hints: self.options.is_nginx_class,
             ..backends
         };
-        let upstream = backends.upstream(&reference, (Kind::Ingress, namespace))?;
-        let variables = self.variables(Some(backend));
+        let upstream = backends.resolve_upstream(&reference, (Kind::Ingress, namespace))?;
+        let variables = self.nginx_variable_values(Some(backend));
         let variables = variables.each_ref().map(String::as_str);
         self.options
             .configure_upstream(upstream, (entry.host_name, variables), backends.keychain)
@@ -242,7 +245,7 @@ impl<'o> Ingress<'o> {
         &self,
         main: &mut Rule,
         entry: &PathEntry<'_>,
-        backends: Resolver<'_>,
+        backends: BackendResolver<'_>,
         notes: &mut Vec<String>,
     ) -> Vec<Rule> {
         let found = entry.path.and_then(|path| entry.host.canary(path));
@@ -263,11 +266,11 @@ impl<'o> Ingress<'o> {
             notes.push(note);
             return Vec::new();
         }
-        if self.options.cookie.is_some() && canary.has_weight() {
+        if self.options.session_cookie.is_some() && canary.has_weight() {
             let note = format!("the session cookie does not keep clients on or off canary `{name}`");
             notes.push(note);
         }
-        let upstream = self.upstream(entry, &path.backend, backends);
+        let upstream = self.resolve_upstream(entry, &path.backend, backends);
         let report =
             |problem: Problem| notes.push(format!("canary `{name}` is ignored: {}", problem.message));
         let Ok(upstream) = upstream.map_err(report) else {
@@ -289,9 +292,9 @@ impl<'o> Ingress<'o> {
 }
 
 /// Records the Services that `route` uses, and applies Kong's annotations to its rules.
-pub(crate) fn finish_route(route: &mut Route<'_>) {
+pub(crate) fn apply_services_and_annotations(route: &mut Route<'_>) {
     let upstreams = route.rules.iter().flat_map(|rule| rule.action.upstreams());
-    route.services = upstreams.map(|one| one.service.clone()).collect();
+    route.referenced_services = upstreams.map(|one| one.service.clone()).collect();
     kong::apply_annotations(route);
 }
 

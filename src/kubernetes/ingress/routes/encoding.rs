@@ -15,30 +15,30 @@ use crate::route_model::{Action, Match, Path, Rule, normalize_path};
 
 /// The maximum number of bytes in a literal path that are valid both raw and percent-encoded. Each doubles the matches, of
 /// which a route can have 64.
-const AMBIGUOUS_BYTES_MAX: usize = 3;
+const DUAL_ENCODING_BYTES_MAX: usize = 3;
 
 /// The maximum number of matches in one route.
-const MATCHES_MAX: usize = 64;
+const MATCHES_PER_ROUTE_MAX: usize = 64;
 
 /// The maximum length of a route's regular expression. Converting a longer one would only waste time.
 const PATTERN_BYTES_MAX: usize = 1024;
 
 /// Whether a normalized path can contain `byte` percent-encoded.
-fn can_be_encoded(byte: u8) -> bool {
+fn may_appear_percent_encoded(byte: u8) -> bool {
     !(byte == 0 || byte.is_ascii_alphanumeric() || b"-._~".contains(&byte))
 }
 
 /// Whether a normalized path can contain `byte` unencoded.
-fn can_be_raw(byte: u8) -> bool {
+fn may_appear_unencoded(byte: u8) -> bool {
     byte.is_ascii_graphic() && !b"?#\\".contains(&byte)
 }
 
 /// Whether `byte` can occur both raw and percent-encoded. Encoded slashes are left to `routing.escaped_slashes`.
 fn has_two_encodings(byte: u8) -> bool {
-    can_be_encoded(byte) && can_be_raw(byte) && !b"/%".contains(&byte)
+    may_appear_percent_encoded(byte) && may_appear_unencoded(byte) && !b"/%".contains(&byte)
 }
 
-/// Percent-encodes the bytes of a literal path that requests must encode. `?` and `#` are encoded only if `is_nginx`, and
+/// Percent-encodes the bytes of a literal path that requests must encode. `?` and `#` are encoded only if `is_nginx_class`, and
 /// otherwise remain invalid.
 pub(crate) fn percent_encode(path: &str, is_nginx: bool) -> String {
     let spelled = |byte: u8| match byte {
@@ -52,11 +52,12 @@ pub(crate) fn percent_encode(path: &str, is_nginx: bool) -> String {
 /// Returns the longest prefix of the percent-encoded `path` that a route can match, or `None` if the whole path is supported.
 pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
     /// Leaves space for the other encodings within the maximum length of a route's path.
-    const BYTES_MAX: usize = 1000;
+    const LITERAL_PATH_BYTES_MAX: usize = 1000;
     let has_invalid_escape = normalize_path(path).is_err();
-    let is_supported =
-        |byte: u8| can_be_raw(byte) && !b"\"<>^`{|}".contains(&byte) && !(byte == b'%' && has_invalid_escape);
-    let bytes = path.bytes().take(BYTES_MAX);
+    let is_supported = |byte: u8| {
+        may_appear_unencoded(byte) && !b"\"<>^`{|}".contains(&byte) && !(byte == b'%' && has_invalid_escape)
+    };
+    let bytes = path.bytes().take(LITERAL_PATH_BYTES_MAX);
     let length = bytes.take_while(|byte| is_supported(*byte)).count();
     // The cut must not split an escape.
     let last_escape = path[..length].rfind('%');
@@ -66,11 +67,11 @@ pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
 
 /// Whether a literal path has too many possible percent-encodings to enumerate.
 pub(crate) fn has_too_many_encodings(path: &str) -> bool {
-    path.bytes().filter(|byte| has_two_encodings(*byte)).count() > AMBIGUOUS_BYTES_MAX
+    path.bytes().filter(|byte| has_two_encodings(*byte)).count() > DUAL_ENCODING_BYTES_MAX
 }
 
 /// Returns a match for each percent-encoding of `path`.
-pub(crate) fn matches(path: &Path) -> Vec<Match> {
+pub(crate) fn matches_for_all_encodings(path: &Path) -> Vec<Match> {
     path_encodings(path).into_iter().map(Match::from).collect()
 }
 
@@ -87,7 +88,7 @@ pub(crate) fn literal_percent_matches(path: &Path, written: &str) -> Vec<Match> 
         Path::StartsWith(_) => normalize_path(&text).map(Path::StartsWith),
         Path::Regex(_) => return Vec::new(),
     };
-    literal.iter().flat_map(matches).collect()
+    literal.iter().flat_map(matches_for_all_encodings).collect()
 }
 
 /// Returns `path`, followed by its other percent-encodings unless it is a regular expression or has too many.
@@ -118,20 +119,20 @@ fn all_encodings(text: &str) -> Vec<String> {
 }
 
 /// Returns a rule that rejects the other percent-encodings of a protected literal path, if there are too many to enumerate.
-pub(crate) fn encoding_reject_rule(label: &str, path: &Path) -> Option<Rule> {
+pub(crate) fn rule_rejecting_other_encodings(label: &str, path: &Path) -> Option<Rule> {
     let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text)) = path else {
         return None;
     };
     let bytes = text.bytes().enumerate();
     let ambiguous = bytes.filter(|(_, byte)| has_two_encodings(*byte));
-    let mut later = ambiguous.skip(AMBIGUOUS_BYTES_MAX);
+    let mut later = ambiguous.skip(DUAL_ENCODING_BYTES_MAX);
     // These prefixes are longer than any enumerated encoding of a parent path, and so take precedence over it.
     let (end, _) = later.next()?;
     let mut starts = all_encodings(&text[..=end]).split_off(1);
-    for (at, byte) in later.take(MATCHES_MAX - starts.len()) {
+    for (at, byte) in later.take(MATCHES_PER_ROUTE_MAX - starts.len()) {
         starts.push(match starts.len() + 1 {
             // The last match covers all remaining characters.
-            MATCHES_MAX => text[..at].to_owned(),
+            MATCHES_PER_ROUTE_MAX => text[..at].to_owned(),
             _ => format!("{}%{byte:02X}", &text[..at]),
         });
     }
@@ -143,13 +144,13 @@ pub(crate) fn encoding_reject_rule(label: &str, path: &Path) -> Option<Rule> {
 /// The properties of the Ingress that a regular expression comes from.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct PatternSource {
-    pub(crate) is_nginx: bool,
-    pub(crate) is_protected: bool,
+    pub(crate) is_nginx_class: bool,
+    pub(crate) has_access_control: bool,
 }
 
 /// Converts a regular expression for decoded paths into one for normalized paths, with the same groups. An invalid one is
 /// returned unchanged. Where an assertion has no exact equivalent, a protected pattern matches more paths rather than fewer.
-pub(crate) fn for_normalized_paths(pattern: &str, source: PatternSource) -> String {
+pub(crate) fn pattern_for_normalized_paths(pattern: &str, source: PatternSource) -> String {
     if pattern.len() > PATTERN_BYTES_MAX {
         return pattern.to_owned();
     }
@@ -166,7 +167,7 @@ pub(crate) fn for_normalized_paths(pattern: &str, source: PatternSource) -> Stri
         pattern: &text,
         edits: Vec::new(),
         trailing_dot: None,
-        plain_literal_end: None,
+        last_unencoded_literal_end: None,
         source,
     };
     let Ok(edits) = ast::visit(&tree, visitor);
@@ -183,7 +184,7 @@ struct PatternEditor<'p> {
     /// The span of the dot in a final `.*` or `.+`, which already matches all encodings.
     trailing_dot: Option<Span>,
     /// The offset after the last literal that is never percent-encoded.
-    plain_literal_end: Option<usize>,
+    last_unencoded_literal_end: Option<usize>,
     source: PatternSource,
 }
 
@@ -208,21 +209,21 @@ impl ast::Visitor for PatternEditor<'_> {
                 }
                 None
             }
-            Ast::Assertion(assertion) if self.source.is_protected => match assertion.kind {
+            Ast::Assertion(assertion) if self.source.has_access_control => match assertion.kind {
                 // In PCRE, `$` also matches before a final line feed.
-                AssertionKind::EndLine => self.source.is_nginx.then(|| "(?:%0A)?$".to_owned()),
+                AssertionKind::EndLine => self.source.is_nginx_class.then(|| "(?:%0A)?$".to_owned()),
                 AssertionKind::StartLine | AssertionKind::StartText | AssertionKind::EndText => None,
                 // The rest are word boundaries, which would treat the last digit of an escape as a word character.
-                _ => (self.plain_literal_end != Some(range.start)).then(|| "(?:)".to_owned()),
+                _ => (self.last_unencoded_literal_end != Some(range.start)).then(|| "(?:)".to_owned()),
             },
             Ast::Dot(span) => (self.trailing_dot != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
             Ast::Literal(literal) => {
                 let byte = u8::try_from(literal.c).ok();
-                let spelled = byte.and_then(|byte| encode_literal(written, byte));
-                self.plain_literal_end = spelled.is_none().then_some(range.end);
+                let spelled = byte.and_then(|byte| percent_encode_regex_literal(written, byte));
+                self.last_unencoded_literal_end = spelled.is_none().then_some(range.end);
                 spelled
             }
-            Ast::ClassPerl(_) | Ast::ClassBracketed(_) => encode_class(written),
+            Ast::ClassPerl(_) | Ast::ClassBracketed(_) => percent_encode_regex_class(written),
             _ => None,
         };
         self.edits.extend(replacement.map(|text| (range, text)));
@@ -230,27 +231,27 @@ impl ast::Visitor for PatternEditor<'_> {
     }
 }
 
-fn encode_literal(written: &str, byte: u8) -> Option<String> {
+fn percent_encode_regex_literal(written: &str, byte: u8) -> Option<String> {
     match byte {
         // The pattern may be written for encoded paths, as in `/a%20b`.
         b'%' => Some("(?:%25|%)".to_owned()),
         _ if has_two_encodings(byte) => Some(format!("(?:{written}|%{byte:02X})")),
-        _ if !can_be_raw(byte) => Some(format!("(?:%{byte:02X})")),
+        _ if !may_appear_unencoded(byte) => Some(format!("(?:%{byte:02X})")),
         _ => None,
     }
 }
 
 /// Parses a regular expression that matches bytes, like those of nginx.
-pub(super) fn parse_bytes(pattern: &str) -> Option<Hir> {
+pub(super) fn parse_byte_regex(pattern: &str) -> Option<Hir> {
     let mut parser = ParserBuilder::new().unicode(false).utf8(false).build();
     parser.parse(pattern).ok()
 }
 
 /// Returns a table of the bytes that the character class `written` matches.
-fn class_members(written: &str) -> Option<[bool; 256]> {
+fn regex_class_members(written: &str) -> Option<[bool; 256]> {
     let mut members = [false; 256];
     let mut add = |byte: u8| members[usize::from(byte)] = true;
-    match parse_bytes(written)?.kind() {
+    match parse_byte_regex(written)?.kind() {
         HirKind::Class(Class::Bytes(class)) => {
             let bytes = class.iter().flat_map(|range| range.start()..=range.end());
             bytes.for_each(&mut add);
@@ -262,8 +263,8 @@ fn class_members(written: &str) -> Option<[bool; 256]> {
     Some(members)
 }
 
-fn encode_class(written: &str) -> Option<String> {
-    let class = class_members(written)?;
+fn percent_encode_regex_class(written: &str) -> Option<String> {
+    let class = regex_class_members(written)?;
     let has_percent = class[usize::from(b'%')];
     // An encoded slash is data, as in `[^/]+`.
     let is_member = |byte: &u8| match byte {
@@ -273,7 +274,7 @@ fn encode_class(written: &str) -> Option<String> {
     let (mut whole_rows, mut alternatives) = (String::new(), Vec::new());
     for high in 0..16 {
         let row = (0..16).map(|low| high << 4 | low);
-        let row = row.filter(|byte| can_be_encoded(*byte));
+        let row = row.filter(|byte| may_appear_percent_encoded(*byte));
         let (members, others): (Vec<u8>, Vec<u8>) = row.partition(is_member);
         if others.is_empty() {
             let _ = write!(whole_rows, "{high:X}");
@@ -312,7 +313,10 @@ mod tests {
             "/a(/.*)?$",
             "/a(?!b)",
         ] {
-            assert_eq!(for_normalized_paths(pattern, PatternSource::default()), pattern);
+            assert_eq!(
+                pattern_for_normalized_paths(pattern, PatternSource::default()),
+                pattern
+            );
         }
     }
 
@@ -321,7 +325,7 @@ mod tests {
         for (length, is_valid) in [(PATTERN_BYTES_MAX, true), (PATTERN_BYTES_MAX + 1, false)] {
             let pattern = format!("@{}", "a".repeat(length - 1));
             assert_eq!(
-                for_normalized_paths(&pattern, PatternSource::default()) != pattern,
+                pattern_for_normalized_paths(&pattern, PatternSource::default()) != pattern,
                 is_valid
             );
             let error = Pattern::try_new(&pattern).err();
@@ -331,7 +335,7 @@ mod tests {
 
     /// Compares random patterns built from `parts` with their conversions, on random encodings of random paths. `is_correct`
     /// gets the results of the original and of the conversion.
-    fn compare_conversions(parts: &[&str], source: PatternSource, is_correct: fn(bool, bool) -> bool) {
+    fn fuzz_pattern_conversion(parts: &[&str], source: PatternSource, is_correct: fn(bool, bool) -> bool) {
         let characters = ["a", "4", "0", "@", ":", "+", " ", "é", "?", "%", "|"];
         let mut random = StdRng::seed_from_u64(39);
         let mut matched = 0;
@@ -343,13 +347,14 @@ mod tests {
             let pattern = pick(parts);
             let paths: Vec<_> = (0..100).map(|_| pick(&characters)).collect();
             let original = Pattern::try_new(&pattern).unwrap();
-            let converted = Pattern::try_new(&for_normalized_paths(&pattern, source)).unwrap();
+            let converted = Pattern::try_new(&pattern_for_normalized_paths(&pattern, source)).unwrap();
             for path in paths {
-                let spell =
-                    |byte: u8| match can_be_encoded(byte) && (!has_two_encodings(byte) || random.random()) {
-                        true => format!("%{byte:02X}"),
-                        false => char::from(byte).to_string(),
-                    };
+                let spell = |byte: u8| match may_appear_percent_encoded(byte)
+                    && (!has_two_encodings(byte) || random.random())
+                {
+                    true => format!("%{byte:02X}"),
+                    false => char::from(byte).to_string(),
+                };
                 let spelling: String = path.bytes().map(spell).collect();
                 let expected = original.matches(path.as_bytes());
                 let actual = converted.matches(spelling.as_bytes());
@@ -366,7 +371,7 @@ mod tests {
             "a", "4", "0", "@", ":", r"\+", " ", "é", r"\?", ".", ".*", "[^/]", "[^@]+", "[a:@]", r"\d",
             r"\W", r"\S*", "(@|a)", "@?", "[ -@]", "(.+)", "[@]",
         ];
-        compare_conversions(&parts, PatternSource::default(), |expected, actual| {
+        fuzz_pattern_conversion(&parts, PatternSource::default(), |expected, actual| {
             expected == actual
         });
     }
@@ -374,12 +379,12 @@ mod tests {
     #[test]
     fn a_protected_pattern_with_word_boundaries_matches_every_spelling_of_its_paths() {
         let source = PatternSource {
-            is_nginx: true,
-            is_protected: true,
+            is_nginx_class: true,
+            has_access_control: true,
         };
         let parts = [
             "a", "@", ".", ".*", "a?", r".\b", r"\b", r"\B", r"a\b", r"a\B", r"@\b", r" \B",
         ];
-        compare_conversions(&parts, source, |expected, actual| actual || !expected);
+        fuzz_pattern_conversion(&parts, source, |expected, actual| actual || !expected);
     }
 }

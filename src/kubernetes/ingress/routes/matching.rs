@@ -3,9 +3,9 @@
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
 use weir_config::{Pattern, required_prefix};
-use weir_kong::prefix_regex;
+use weir_kong::allow_any_suffix;
 
-use super::encoding::{PatternSource, for_normalized_paths, percent_encode, supported_prefix};
+use super::encoding::{PatternSource, pattern_for_normalized_paths, percent_encode, supported_prefix};
 use super::paths::PathEntry;
 use crate::ingress::resource::Ingress;
 use crate::resources::{Problem, unsupported};
@@ -15,13 +15,13 @@ impl Ingress<'_> {
     /// Whether the paths match every percent-encoding of a request. This holds for nginx, and for protected paths, because a
     /// backend treats `/%40me` as `/@me`.
     pub(super) fn matches_decoded_path(&self) -> bool {
-        self.options.is_nginx || self.may_restrict_access()
+        self.options.is_nginx_class || self.may_restrict_access()
     }
 
     /// Returns the regular expression in `path`, if the path starts with Kong's regex prefix.
     pub(crate) fn kong_pattern<'p>(&self, path: &'p str) -> Option<&'p str> {
         let marker = self.options.regex_prefix.as_deref().unwrap_or("/~");
-        path.strip_prefix(marker).filter(|_| !self.options.is_nginx)
+        path.strip_prefix(marker).filter(|_| !self.options.is_nginx_class)
     }
 
     /// Returns the path match for `entry`, with a problem if the matching requests must be rejected.
@@ -42,17 +42,17 @@ impl Ingress<'_> {
         if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
             return Ok(self.regex_match("", pattern, notes));
         }
-        if entry.host.has_regex_paths && (!is_exact || self.options.is_nginx) {
+        if entry.host.has_regex_paths && (!is_exact || self.options.is_nginx_class) {
             return Ok(self.regex_match("(?i)", path, notes));
         }
         // Normalizing it would let it take the requests of another path, which may be protected.
         let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
-        if is_unreachable && self.options.is_nginx && !self.may_restrict_access() {
+        if is_unreachable && self.options.is_nginx_class && !self.may_restrict_access() {
             return Err(unsupported(format!(
                 "path `{path}` is not served: as in nginx, repeated slashes and dot segments match no request"
             )));
         }
-        let path = percent_encode(path, self.options.is_nginx);
+        let path = percent_encode(path, self.options.is_nginx_class);
         if let Some(prefix) = supported_prefix(&path).filter(|_| self.may_restrict_access()) {
             let message = format!(
                 "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
@@ -74,20 +74,21 @@ impl Ingress<'_> {
     /// and comes with a problem, because its requests would otherwise reach an unprotected path.
     fn regex_match(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
         /// Keeps the widened pattern within the size limit.
-        const PREFIX_BYTES_MAX: usize = 64;
-        let as_written = |pattern: &str| format!("{flags}{}", prefix_regex(&percent_encode(pattern, false)));
+        const REGEX_PREFIX_BYTES_MAX: usize = 64;
+        let as_written =
+            |pattern: &str| format!("{flags}{}", allow_any_suffix(&percent_encode(pattern, false)));
         let whole = |pattern: &str| {
             if !self.matches_decoded_path() {
                 return as_written(pattern);
             }
             let source = PatternSource {
-                is_nginx: self.options.is_nginx,
-                is_protected: self.may_restrict_access(),
+                is_nginx_class: self.options.is_nginx_class,
+                has_access_control: self.may_restrict_access(),
             };
-            let pattern = for_normalized_paths(pattern, source);
-            format!("{flags}{}", prefix_regex(&pattern))
+            let pattern = pattern_for_normalized_paths(pattern, source);
+            format!("{flags}{}", allow_any_suffix(&pattern))
         };
-        let regex = match self.options.is_nginx {
+        let regex = match self.options.is_nginx_class {
             true => whole(&anchor_first_alternative(&escape_pcre_literals(pattern))),
             false => whole(pattern),
         };
@@ -96,14 +97,14 @@ impl Ingress<'_> {
             return (Path::Regex(regex), None);
         };
         // Kong does not decode reserved characters either, so the other encodings are no reason to close the path.
-        if self.options.is_kong && Pattern::try_new(&as_written(pattern)).is_ok() {
+        if self.options.is_kong_class && Pattern::try_new(&as_written(pattern)).is_ok() {
             notes.push(format!(
                 "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"
             ));
             return (Path::Regex(as_written(pattern)), None);
         }
         let mut prefix = required_prefix(pattern);
-        prefix.truncate(PREFIX_BYTES_MAX);
+        prefix.truncate(REGEX_PREFIX_BYTES_MAX);
         let escaped: String = prefix.bytes().map(|byte| format!(r"\x{byte:02x}")).collect();
         let message = format!(
             "path `{pattern}` is not supported ({error}); paths that start with `{prefix}` are rejected with 503"

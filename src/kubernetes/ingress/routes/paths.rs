@@ -12,8 +12,8 @@ pub(crate) struct PathEntry<'p> {
     pub(crate) host_name: &'p str,
     pub(crate) host: &'p HostSettings<'p>,
     pub(crate) path: Option<&'p IngressPath>,
-    /// Whether this entry is the variant of `path` with a trailing slash; see [`HostSettings::needs_slash_variant`].
-    pub(crate) is_slash_variant: bool,
+    /// Whether this entry is the variant of `path` with a trailing slash; see [`HostSettings::needs_trailing_slash_variant`].
+    pub(crate) is_trailing_slash_variant: bool,
     /// The backend, or `None` for the entry that returns 404 when no path of the host matches.
     pub(crate) backend: Option<&'p IngressBackend>,
 }
@@ -34,14 +34,14 @@ impl PathEntry<'_> {
     }
 
     /// Returns the reason if a host-wide access control rejects all requests to this path. ACME challenges are exempt.
-    pub(crate) fn host_closed_reason(&self) -> Option<&str> {
-        let reason = self.host.closed_reason.as_deref();
+    pub(crate) fn host_fail_closed_reason(&self) -> Option<&str> {
+        let reason = self.host.fail_closed_reason.as_deref();
         reason.filter(|_| !self.is_acme_solver())
     }
 
     /// Returns the path as written, with any appended slash; `None` for a default backend.
     pub(crate) fn path_text(&self) -> Option<String> {
-        let slash = if self.is_slash_variant { "/" } else { "" };
+        let slash = if self.is_trailing_slash_variant { "/" } else { "" };
         Some(format!("{}{slash}", self.path?.path))
     }
 }
@@ -60,9 +60,9 @@ pub(crate) enum RouteSource {
 impl Ingress<'_> {
     /// Returns the sort key of a path; higher goes first. Paths sort by length, and for ingress-nginx then in reverse
     /// alphabetical order.
-    pub(crate) fn rank(&self, entry: &PathEntry<'_>) -> (usize, String) {
+    pub(crate) fn path_sort_key(&self, entry: &PathEntry<'_>) -> (usize, String) {
         let path = entry.path_text().unwrap_or_default();
-        match self.options.is_nginx {
+        match self.options.is_nginx_class {
             true => (path.len(), path),
             false => (path.len(), String::new()),
         }
@@ -70,7 +70,7 @@ impl Ingress<'_> {
 
     /// Returns the served paths, followed by the default backend or a 404 entry for each host. Also returns a message for each
     /// path that another Ingress shadows.
-    pub(crate) fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> (Vec<PathEntry<'p>>, Vec<String>) {
+    pub(crate) fn served_paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> (Vec<PathEntry<'p>>, Vec<String>) {
         let spec = &self.object.spec;
         let (mut paths, mut shadowed) = (Vec::new(), Vec::new());
         let mut add = |label: String, host_name, path: Option<&'p IngressPath>, backend: Option<_>| {
@@ -91,10 +91,10 @@ impl Ingress<'_> {
                 host_name,
                 host,
                 path,
-                is_slash_variant: appends_slash,
+                is_trailing_slash_variant: appends_slash,
                 backend,
             };
-            if path.is_some_and(|path| host.needs_slash_variant(self, path)) {
+            if path.is_some_and(|path| host.needs_trailing_slash_variant(self, path)) {
                 paths.push(entry(format!("{label}-below"), true));
             }
             paths.push(entry(label, false));
@@ -106,7 +106,7 @@ impl Ingress<'_> {
             }
         }
         for (label, host_name) in self.default_backend_hosts() {
-            let answers_rest = |host: &HostSettings<'_>| host.is_fallback(self, host_name);
+            let answers_rest = |host: &HostSettings<'_>| host.handles_unmatched_requests(self, host_name);
             if spec.default_backend.is_some() || hosts.get(self, host_name).is_some_and(answers_rest) {
                 add(label, host_name, None, spec.default_backend.as_ref());
             }
@@ -114,13 +114,13 @@ impl Ingress<'_> {
         (paths, shadowed)
     }
 
-    /// Returns messages about access controls that do not apply as written. `paths` and `shadowed` come from [`Self::paths`].
+    /// Returns messages about access controls that do not apply as written. `paths` and `shadowed` come from [`Self::served_paths`].
     pub(crate) fn unenforced_messages(&self, paths: &[PathEntry<'_>], shadowed: &[String]) -> Vec<String> {
-        let shadowed = shadowed.iter().filter(|_| self.options.is_protected());
+        let shadowed = shadowed.iter().filter(|_| self.options.has_access_control());
         let shadowed = shadowed
             .map(|message| format!("{message}, so the access control of this Ingress does not apply to it"));
-        let of_hosts = paths.iter().filter_map(|entry| match &self.options.host_closing_annotation {
-            None => Some(format!("{}; requests are rejected with 503", entry.host_closed_reason()?)),
+        let of_hosts = paths.iter().filter_map(|entry| match &self.options.host_fail_closed_annotation {
+            None => Some(format!("{}; requests are rejected with 503", entry.host_fail_closed_reason()?)),
             Some(annotation) => Some(format!(
                 "`{annotation}` does not protect the older Ingress `{}`, which has the same host in another namespace",
                 entry.host.older_ingress?
@@ -138,9 +138,9 @@ impl Ingress<'_> {
             let message = format!(
                 "it gets no HTTPS requests for `{host}`: TLS is passed through to the older Ingress `{relay}`"
             );
-            self.warn_shadowed(message, diagnostics);
+            self.warn_shadowed_path(message, diagnostics);
         }
-        match entry.host.passthrough.owner(host) {
+        match entry.host.passthrough.connection_owner(host) {
             Err(reason) if self.options.is_passthrough => {
                 let message = format!(
                     "TLS for `{host}` is not passed through, and so needs a certificate, because {reason}"
@@ -148,11 +148,11 @@ impl Ingress<'_> {
                 diagnostics.warn(self.key(), message);
             }
             Ok(Some(owner)) => {
-                if owner == self.object.name && self.options.restricts_addresses() {
+                if owner == self.object.name && self.options.restricts_client_ips() {
                     let message = "unlike in ingress-nginx, the source ranges also apply to TLS passthrough connections";
                     diagnostics.warn(self.key(), message);
                 }
-                if !self.options.limits.is_empty() {
+                if !self.options.rate_limit_rules.is_empty() {
                     let message =
                         format!("limits do not apply to the TLS passthrough connections of `{host}`");
                     diagnostics.warn_unenforced(self.key(), message);

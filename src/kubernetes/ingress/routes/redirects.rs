@@ -1,9 +1,9 @@
 //! The redirects that precede a path of an Ingress: to HTTPS, to `app-root`, to a trailing slash, and from or to `www.`.
 
-use super::encoding::matches;
+use super::encoding::matches_for_all_encodings;
 use super::paths::PathEntry;
 use crate::document::section_of;
-use crate::ingress::resource::{Ingress, is_root};
+use crate::ingress::resource::{Ingress, is_root_path};
 use crate::route_model::{Action, Match, Path, Rule, normalize_path};
 
 impl Ingress<'_> {
@@ -12,11 +12,15 @@ impl Ingress<'_> {
         let options = &self.options;
         let is_redirected = !self.is_acme_challenge(entry, matched)
             && self.add_https_redirect(rules, &entry.label, entry.host.has_tls);
-        if !is_redirected && options.is_nginx && entry.host.has_regex_paths && entry.host.may_redirect {
-            add_http_matches(rules);
+        if !is_redirected && options.is_nginx_class && entry.host.has_regex_paths && entry.host.may_redirect {
+            add_plain_http_matches(rules);
         }
-        rules.extend(self.slash_redirect(entry));
-        if let Some(redirect) = entry.host.app_root.filter(|_| entry.path.is_none_or(is_root)) {
+        rules.extend(self.trailing_slash_redirect(entry));
+        if let Some(redirect) = entry
+            .host
+            .app_root_redirect
+            .filter(|_| entry.path.is_none_or(is_root_path))
+        {
             let root = Match {
                 path: Path::Exact("/".to_owned()),
                 // Passthrough connections are routed like a request for `/`.
@@ -52,10 +56,10 @@ impl Ingress<'_> {
     }
 
     /// Returns nginx's redirect from `/a` to the path `/a/`, unless the host also has the path `/a`.
-    fn slash_redirect(&self, entry: &PathEntry<'_>) -> Option<Rule> {
+    fn trailing_slash_redirect(&self, entry: &PathEntry<'_>) -> Option<Rule> {
         let written = &entry
             .path
-            .filter(|_| self.options.is_nginx && !entry.host.has_regex_paths)?
+            .filter(|_| self.options.is_nginx_class && !entry.host.has_regex_paths)?
             .path;
         let bare = written.strip_suffix('/');
         let bare = bare.filter(|bare| !bare.is_empty() && !entry.host.has_path(bare))?;
@@ -63,7 +67,7 @@ impl Ingress<'_> {
             &self.origin,
             &[("status", &301), ("path", &normalize_path(written).ok()?)],
         );
-        let matches = matches(&Path::Exact(normalize_path(bare).ok()?));
+        let matches = matches_for_all_encodings(&Path::Exact(normalize_path(bare).ok()?));
         Some(Rule::new(
             format!("{}-slash", entry.label),
             matches,
@@ -93,7 +97,7 @@ impl Ingress<'_> {
 
 /// Adds a copy of each match that requires plain HTTP. Without it, among regular expressions, the scheme condition of another
 /// path's redirect would outrank `rules`.
-pub(crate) fn add_http_matches(rules: &mut [Rule]) {
+pub(crate) fn add_plain_http_matches(rules: &mut [Rule]) {
     for rule in rules {
         let matches: Vec<_> = rule.matches.iter().map(Match::for_plain_http).collect();
         rule.matches.extend(matches);

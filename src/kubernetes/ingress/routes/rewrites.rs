@@ -4,14 +4,14 @@ use weir_config::Origin;
 use weir_config::document::Item;
 use weir_kong::redirect_to;
 
-use super::encoding::parse_bytes;
+use super::encoding::parse_byte_regex;
 use crate::document::{put_all, text_at};
 use crate::ingress::settings::IngressOptions;
 use crate::route_model::Path;
 
 impl IngressOptions {
     /// Adds the route settings that rewrite the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
-    pub(crate) fn rewrite(
+    pub(crate) fn add_rewrite_settings(
         &self,
         nginx_target: Option<&str>,
         path: &Path,
@@ -22,10 +22,10 @@ impl IngressOptions {
         match (self.rewrite_target.as_deref().or(nginx_target), path) {
             (Some(target), Path::Regex(pattern)) if target.contains('$') => {
                 rewrite.set("regex", pattern);
-                rewrite.set("replacement", replacement(target, pattern));
+                rewrite.set("replacement", to_regex_replacement(target, pattern));
             }
             // Without groups there is nothing to fill in.
-            (Some(target), _) => rewrite.set("path", with_leading_slash(&without_groups(target))),
+            (Some(target), _) => rewrite.set("path", with_leading_slash(&strip_capture_references(target))),
             (None, Path::Regex(pattern)) if self.strips_path => {
                 let matched = pattern.strip_suffix(".*").unwrap_or(pattern);
                 rewrite.set("regex", format!("(?:{matched})(?P<rest>.*)"));
@@ -50,12 +50,12 @@ impl IngressOptions {
 }
 
 /// Returns the redirect that nginx sends if `rewrite-target` is a URL.
-pub(crate) fn target_redirect(target: &str, path: &Path, origin: &Origin) -> Option<Item> {
+pub(crate) fn redirect_for_rewrite_target(target: &str, path: &Path, origin: &Origin) -> Option<Item> {
     let mut item = redirect_to(target, 302, false, origin).filter(|_| target.starts_with("http"))?;
     if let Path::Regex(pattern) = path
         && let Some(written) = text_at(&item, "path").filter(|path| path.contains('$'))
     {
-        let replacement = replacement(written, pattern);
+        let replacement = to_regex_replacement(written, pattern);
         item.take("path");
         item.set("regex", pattern);
         item.set("replacement", replacement);
@@ -64,9 +64,9 @@ pub(crate) fn target_redirect(target: &str, path: &Path, origin: &Origin) -> Opt
 }
 
 /// Converts `target` to a regex replacement string. As in nginx, references to groups that `pattern` lacks are empty.
-pub(crate) fn replacement(target: &str, pattern: &str) -> String {
-    let mut text = brace_groups(target);
-    if let Some(parsed) = parse_bytes(pattern) {
+pub(crate) fn to_regex_replacement(target: &str, pattern: &str) -> String {
+    let mut text = brace_capture_references(target);
+    if let Some(parsed) = parse_byte_regex(pattern) {
         for number in parsed.properties().explicit_captures_len() + 1..=9 {
             text = text.replace(&format!("${{{number}}}"), "");
         }
@@ -83,7 +83,7 @@ fn with_leading_slash(path: &str) -> String {
 }
 
 /// Puts braces around group numbers, so that `$1x` means group 1 followed by `x`.
-fn brace_groups(target: &str) -> String {
+fn brace_capture_references(target: &str) -> String {
     let mut text = String::new();
     let mut letters = target.chars().peekable();
     while let Some(letter) = letters.next() {
@@ -104,7 +104,7 @@ fn brace_groups(target: &str) -> String {
     text
 }
 
-fn without_groups(target: &str) -> String {
+fn strip_capture_references(target: &str) -> String {
     let mut text = String::new();
     let mut parts = target.split('$');
     text.extend(parts.next());

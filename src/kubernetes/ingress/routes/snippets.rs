@@ -10,15 +10,17 @@ use regex_syntax::hir::literal::{Extractor, Literal};
 use regex_syntax::hir::{Hir, Look};
 use weir_config::document::Item;
 use weir_config::required_prefix;
-use weir_kong::prefix_regex;
+use weir_kong::allow_any_suffix;
 
-use super::builder::{NO_BACKEND_STATUS, finish_route};
-use super::encoding::{PatternSource, for_normalized_paths, matches, parse_bytes};
+use super::builder::{NO_BACKEND_STATUS, apply_services_and_annotations};
+use super::encoding::{
+    PatternSource, matches_for_all_encodings, parse_byte_regex, pattern_for_normalized_paths,
+};
 use super::matching::escape_pcre_literals;
 use super::paths::PathEntry;
-use super::redirects::add_http_matches;
-use super::rewrites::replacement;
-use crate::backend::Resolver;
+use super::redirects::add_plain_http_matches;
+use super::rewrites::to_regex_replacement;
+use crate::backend::BackendResolver;
 use crate::document::put_all;
 use crate::ingress::resource::Ingress;
 use crate::ingress::settings::{Location, LocationResponse, Rewrite};
@@ -32,7 +34,7 @@ impl<'o> Ingress<'o> {
     pub(crate) fn snippet_routes(
         &self,
         paths: &[PathEntry<'_>],
-        backends: Resolver<'_>,
+        backends: BackendResolver<'_>,
         parent: &ParentRef,
     ) -> Vec<Route<'o>> {
         let snippets = &self.options.snippet_routes;
@@ -61,7 +63,7 @@ impl<'o> Ingress<'o> {
                 routes.push(route);
             }
         }
-        routes.iter_mut().for_each(finish_route);
+        routes.iter_mut().for_each(apply_services_and_annotations);
         routes
     }
 
@@ -72,18 +74,21 @@ impl<'o> Ingress<'o> {
         route: &mut Route<'o>,
         (label, index): (String, usize),
         own: &[&PathEntry<'_>],
-        backends: Resolver<'_>,
+        backends: BackendResolver<'_>,
     ) {
         let rewrite = &self.options.snippet_routes.rewrites[index];
         let pattern = full_path_pattern(&rewrite.pattern, "");
         let matches = vec![Path::Regex(pattern.clone()).into()];
         let mut rule = Rule::new(label.clone(), matches, Action::error(NO_BACKEND_STATUS));
         let mut path = Item::section(&self.origin);
-        if rewrite.path.contains('$') {
+        if rewrite.target_path.contains('$') {
             path.set("regex", &pattern);
-            path.set("replacement", replacement(&rewrite.path, &pattern));
+            path.set(
+                "replacement",
+                to_regex_replacement(&rewrite.target_path, &pattern),
+            );
         } else {
-            path.set("path", &rewrite.path);
+            path.set("path", &rewrite.target_path);
         }
         let in_scope = self.check_rewrite_scope(rewrite, own[0]);
         let action = in_scope.and_then(|()| match &rewrite.redirect {
@@ -94,20 +99,20 @@ impl<'o> Ingress<'o> {
             None => {
                 let target = self.rewrite_destination(index, own)?;
                 let root = Path::Prefix("/".to_owned());
-                let mut action = self.action(target, &root, backends, &mut route.unresolved_ref)?;
-                rule.counter_label = Some(target.label.trim_end_matches("-below").to_owned());
+                let mut action = self.build_action(target, &root, backends, &mut route.unresolved_ref)?;
+                rule.rate_limit_counter_label = Some(target.label.trim_end_matches("-below").to_owned());
                 apply_rewrite(&mut action, path, rewrite);
                 Ok(action)
             }
         });
         match action {
-            _ if self.options.closed_reason.is_some() || own[0].host.closed_reason.is_some() => {}
+            _ if self.options.fail_closed_reason.is_some() || own[0].host.fail_closed_reason.is_some() => {}
             Ok(action) => rule.action = action,
             Err(problem) => rule.reject(problem),
         }
         route.rules.push(rule);
         if !self.add_https_redirect(&mut route.rules, &label, own[0].host.has_tls) {
-            add_http_matches(&mut route.rules);
+            add_plain_http_matches(&mut route.rules);
         }
     }
 
@@ -137,10 +142,10 @@ impl<'o> Ingress<'o> {
             let reason = "it cannot be combined with `rewrite-target`, a redirect or TLS passthrough";
             return Err(unsupported_rewrite(rewrite, reason));
         }
-        let start = rewrite.path.split('$').next().unwrap_or_default();
+        let start = rewrite.target_path.split('$').next().unwrap_or_default();
         let starts = match rewrite.has_break_flag {
             true => literal_prefixes(&rewrite.pattern),
-            false if self.is_routed_again(index, start, own[0]) => {
+            false if self.may_reroute_after_rewrite(index, start, own[0]) => {
                 let reason = "another rewrite or location may apply to its result";
                 return Err(unsupported_rewrite(rewrite, reason));
             }
@@ -148,7 +153,7 @@ impl<'o> Ingress<'o> {
         };
         let mut targets = Vec::new();
         for start in &starts {
-            let (certain, possible) = candidate_paths(own[0], start, *start == rewrite.path);
+            let (certain, possible) = candidate_paths(own[0], start, *start == rewrite.target_path);
             targets.push(certain);
             targets.extend(possible.into_iter().map(Some));
         }
@@ -169,12 +174,12 @@ impl<'o> Ingress<'o> {
 
     /// Whether another snippet rewrite or location of the host may apply after the rewrite at `index`, whose output begins with
     /// `start`.
-    fn is_routed_again(&self, index: usize, start: &str, entry: &PathEntry<'_>) -> bool {
+    fn may_reroute_after_rewrite(&self, index: usize, start: &str, entry: &PathEntry<'_>) -> bool {
         let rewrite = &self.options.snippet_routes.rewrites[index];
         let start = start.to_ascii_lowercase();
         let may_match = |prefix: &String| {
             let prefix = prefix.to_ascii_lowercase();
-            start.starts_with(&prefix) || (rewrite.path.contains('$') && prefix.starts_with(&start))
+            start.starts_with(&prefix) || (rewrite.target_path.contains('$') && prefix.starts_with(&start))
         };
         let mut seen = BTreeSet::new();
         let paths = entry.host.owned_paths();
@@ -259,7 +264,7 @@ fn literal_prefixes(pattern: &str) -> Vec<String> {
 
 /// Parses `pattern`. Returns `None` unless it is anchored at the start of the path.
 fn parse_anchored(pattern: &str) -> Option<Hir> {
-    let parsed = parse_bytes(pattern)?;
+    let parsed = parse_byte_regex(pattern)?;
     let is_anchored = parsed.properties().look_set_prefix().contains(Look::Start);
     is_anchored.then_some(parsed)
 }
@@ -267,12 +272,12 @@ fn parse_anchored(pattern: &str) -> Option<Hir> {
 /// Converts the nginx `pattern`, which may match a substring, to one that matches a whole normalized path.
 fn full_path_pattern(pattern: &str, flags: &str) -> String {
     let source = PatternSource {
-        is_nginx: true,
-        is_protected: true,
+        is_nginx_class: true,
+        has_access_control: true,
     };
-    let converted = for_normalized_paths(&escape_pcre_literals(pattern), source);
+    let converted = pattern_for_normalized_paths(&escape_pcre_literals(pattern), source);
     match parse_anchored(pattern) {
-        Some(_) => format!("{flags}{}", prefix_regex(&converted)),
+        Some(_) => format!("{flags}{}", allow_any_suffix(&converted)),
         None => format!("{flags}.*?(?:{converted}).*"),
     }
 }
@@ -294,22 +299,22 @@ fn location_rule(label: String, location: &Location, entry: &PathEntry<'_>) -> R
         LocationResponse::Status(status) => Action::error(*status),
         LocationResponse::Redirect(item) => Action::redirect(item.clone()),
     };
-    let mut rule = Rule::new(label, matches(&path), action);
-    add_http_matches(std::slice::from_mut(&mut rule));
+    let mut rule = Rule::new(label, matches_for_all_encodings(&path), action);
+    add_plain_http_matches(std::slice::from_mut(&mut rule));
     rule
 }
 
 /// Makes `action` forward requests with the path settings in `path` and the query parameters of `rewrite`.
 fn apply_rewrite(action: &mut Action, mut path: Item, rewrite: &Rewrite) {
-    let keys = &mut action.filters.forward_settings;
+    let keys = &mut action.filters.forwarding_settings;
     if let Some(index) = keys.iter().position(|(key, _)| *key == "rewrite")
         && let Some(host) = keys.remove(index).1.take("host")
     {
         path.put("host", host);
     }
-    if !rewrite.query.is_empty() {
+    if !rewrite.target_query.is_empty() {
         let mut parameters = Item::section(path.origin());
-        for (name, value) in &rewrite.query {
+        for (name, value) in &rewrite.target_query {
             parameters.set(name, value);
         }
         let mut changes = Item::section(path.origin());

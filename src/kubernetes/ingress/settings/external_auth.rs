@@ -3,7 +3,7 @@
 use weir_config::Origin;
 use weir_config::document::Item;
 
-use crate::backend::{BackendTls, Resolver, Upstream, UpstreamOptions};
+use crate::backend::{BackendResolver, BackendTls, Upstream, UpstreamOptions};
 use crate::document::text_at;
 use crate::resources::spec::route::BackendRef;
 use crate::resources::{Hostname, Kind, Name, Objects, Problem, unsupported};
@@ -41,7 +41,7 @@ impl AuthService {
     }
 
     /// Returns the Service and port if the URL's host is `NAME.NAMESPACE.svc…`, or is `NAME.NAMESPACE` and that Service exists.
-    pub(crate) fn service(&self, objects: &Objects) -> Option<(Name, u16)> {
+    pub(crate) fn kubernetes_service_and_port(&self, objects: &Objects) -> Option<(Name, u16)> {
         let mut labels = self.host.split('.');
         let (name, namespace) = (labels.next()?, labels.next()?);
         let service = Name::new(namespace, name);
@@ -53,7 +53,7 @@ impl AuthService {
     }
 
     /// Returns the host and path of the URL, for a request to `host`.
-    pub(crate) fn endpoint(&self, host: &str) -> (String, &str) {
+    pub(crate) fn url_host_and_path(&self, host: &str) -> (String, &str) {
         let path = text_at(&self.settings, "path").unwrap_or_default();
         (
             self.host.replace("$host", host),
@@ -76,17 +76,17 @@ impl AuthService {
         &self,
         host: &str,
         namespace: &str,
-        backends: Resolver<'_>,
+        backends: BackendResolver<'_>,
     ) -> Result<Upstream, Problem> {
-        if let Some((service, port)) = self.service(backends.keychain.objects) {
-            let reference = BackendRef::service(&service.name, Some(port));
-            let backends = Resolver {
+        if let Some((service, port)) = self.kubernetes_service_and_port(backends.keychain.objects) {
+            let reference = BackendRef::for_service(&service.name, Some(port));
+            let backends = BackendResolver {
                 expects_tls: self.is_https,
                 ignores_protocol_hints: true,
                 ..backends
             };
             // ingress-nginx needs no ReferenceGrant for a Service in another namespace.
-            let mut upstream = backends.upstream(&reference, (Kind::Ingress, &service.namespace))?;
+            let mut upstream = backends.resolve_upstream(&reference, (Kind::Ingress, &service.namespace))?;
             if self.is_https && upstream.tls.is_none() {
                 upstream.override_tls(BackendTls::insecure(&service));
             }

@@ -5,8 +5,8 @@ use weir_config::{Origin, header_change_error};
 
 use crate::document::put_unless_empty;
 
-/// The nginx variables that are constant for one path, in the order of [`Variables`].
-const PATH_VARIABLES: [&str; 4] = ["$namespace", "$ingress_name", "$service_name", "$service_port"];
+/// The nginx variables that are constant for one path, in the order of [`NginxVariableValues`].
+const PER_PATH_NGINX_VARIABLES: [&str; 4] = ["$namespace", "$ingress_name", "$service_name", "$service_port"];
 
 /// The `proxy_set_header` names and values that match Weir's default behavior.
 pub(crate) const BUILT_IN_HEADERS: [(&str, &[&str]); 7] = [
@@ -28,8 +28,8 @@ pub(crate) const BUILT_IN_HEADERS: [(&str, &[&str]); 7] = [
     ("x-real-ip", &["$remote_addr"]),
 ];
 
-/// The values of [`PATH_VARIABLES`].
-pub(crate) type Variables<'v> = [&'v str; 4];
+/// The values of [`PER_PATH_NGINX_VARIABLES`].
+pub(crate) type NginxVariableValues<'v> = [&'v str; 4];
 
 /// Changes to the headers of requests or of responses, at most one per name.
 #[derive(Clone, Default)]
@@ -39,20 +39,20 @@ pub(crate) struct HeaderChanges(Vec<(String, HeaderChange)>);
 pub(crate) enum HeaderChange {
     Set(String),
     /// Sets the header unless a trusted proxy sent it.
-    Default(String),
+    SetUnlessTrusted(String),
     Add(Vec<String>),
     Remove,
 }
 
 impl HeaderChanges {
     /// Returns the forwarding headers that ingress-nginx sends in addition to those that Weir sends.
-    pub(crate) fn nginx_forwarding() -> Self {
+    pub(crate) fn nginx_forwarding_headers() -> Self {
         let scheme = r#"$(headers["x-forwarded-proto"])"#;
         let port = r#"$(headers["x-forwarded-proto"] == "https" and "443" or "80")"#;
         Self(vec![
             (
                 "X-Forwarded-Port".to_owned(),
-                HeaderChange::Default(port.to_owned()),
+                HeaderChange::SetUnlessTrusted(port.to_owned()),
             ),
             (
                 "X-Forwarded-Scheme".to_owned(),
@@ -94,7 +94,7 @@ impl HeaderChanges {
     /// Adds a header change from a snippet. Returns `None` if a route cannot express it.
     pub(crate) fn apply(&mut self, name: &str, change: HeaderChange) -> Option<()> {
         let value = match &change {
-            HeaderChange::Set(value) | HeaderChange::Default(value) => value,
+            HeaderChange::Set(value) | HeaderChange::SetUnlessTrusted(value) => value,
             HeaderChange::Add(values) => values.first()?,
             HeaderChange::Remove => "",
         };
@@ -119,12 +119,12 @@ impl HeaderChanges {
     }
 
     /// Converts the changes to a `request_headers` or `response_headers` section; `None` if there are none.
-    pub(crate) fn to_item(&self, variables: Variables<'_>, origin: &Origin) -> Option<Item> {
+    pub(crate) fn to_item(&self, variables: NginxVariableValues<'_>, origin: &Origin) -> Option<Item> {
         let (mut item, mut removed) = (Item::section(origin), Vec::new());
         for (name, change) in &self.0 {
             let (key, value) = match change {
                 HeaderChange::Set(value) => ("set", Item::text(origin, expand_variables(value, variables))),
-                HeaderChange::Default(value) => ("default", Item::text(origin, value)),
+                HeaderChange::SetUnlessTrusted(value) => ("default", Item::text(origin, value)),
                 HeaderChange::Add(values) => (
                     "add",
                     Item::texts(origin, values.iter().map(|one| expand_variables(one, variables))),
@@ -144,8 +144,8 @@ impl HeaderChanges {
 }
 
 /// Substitutes the nginx variables in `text` that are constant for one path.
-pub(crate) fn expand_variables(text: &str, variables: Variables<'_>) -> String {
-    let pairs = PATH_VARIABLES.into_iter().zip(variables);
+pub(crate) fn expand_variables(text: &str, variables: NginxVariableValues<'_>) -> String {
+    let pairs = PER_PATH_NGINX_VARIABLES.into_iter().zip(variables);
     pairs.fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
 }
 

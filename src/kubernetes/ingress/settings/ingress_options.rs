@@ -4,14 +4,14 @@ use weir_config::document::Item;
 
 use super::canary::Canary;
 use super::external_auth::AuthService;
-use super::headers::{HeaderChanges, Variables};
+use super::headers::{HeaderChanges, NginxVariableValues};
 use super::proxy_tls::ProxyTls;
 use super::session_cookie::SessionCookie;
 use super::snippet_routes::SnippetRoutes;
 use crate::backend::{Upstream, UpstreamOptions};
 use crate::resources::spec::ingress::IngressPath;
 use crate::resources::{CertificateLoader, Hostname, Name, Problem};
-use crate::validation::{is_enforcing, restricts_addresses};
+use crate::validation::{is_enforcing, restricts_client_ips};
 
 /// The settings that the annotations of an Ingress add to its `spec`.
 #[derive(Default)]
@@ -21,18 +21,18 @@ pub(crate) struct IngressOptions {
     /// Whether the redirect to HTTPS applies even to hosts without a certificate.
     pub(crate) is_https_forced: bool,
     /// Whether the Ingress has Kong's class, whose wildcards and default backend differ from the specification.
-    pub(crate) is_kong: bool,
+    pub(crate) is_kong_class: bool,
     /// Whether the Ingress is taken over from ingress-nginx, whose defaults then apply.
-    pub(crate) is_nginx: bool,
+    pub(crate) is_nginx_class: bool,
     /// The `Strict-Transport-Security` value for hosts with TLS.
-    pub(crate) hsts: Option<String>,
-    pub(crate) auth: Option<AuthService>,
+    pub(crate) hsts_header_value: Option<String>,
+    pub(crate) external_auth: Option<AuthService>,
     /// The `basic_auth` section, and the Secret that its users come from.
     pub(crate) basic_auth: Option<Item>,
     pub(crate) htpasswd_secret: Option<Name>,
     /// Whether the Ingress requests TLS passthrough for its hosts.
     pub(crate) is_passthrough: bool,
-    pub(crate) cookie: Option<SessionCookie>,
+    pub(crate) session_cookie: Option<SessionCookie>,
     pub(crate) request_headers: HeaderChanges,
     pub(crate) response_headers: HeaderChanges,
     /// The `Host` header that is sent to the backend.
@@ -48,7 +48,7 @@ pub(crate) struct IngressOptions {
     /// The redirect that is returned instead of forwarding to the backend.
     pub(crate) redirect: Option<Item>,
     /// The redirect for requests to `/`.
-    pub(crate) app_root: Option<Item>,
+    pub(crate) app_root_redirect: Option<Item>,
     /// The rewritten path that is sent upstream, in which `$1` is the first capture group.
     pub(crate) rewrite_target: Option<String>,
     /// The rewritten path from nginx's `rewrite-target`. It does not apply to an Ingress path that equals it.
@@ -61,12 +61,12 @@ pub(crate) struct IngressOptions {
     pub(crate) host_aliases: Vec<Hostname>,
     /// Proxy route settings for all requests, and for forwarded requests only.
     pub(crate) common_settings: Vec<(&'static str, Item)>,
-    pub(crate) forward_settings: Vec<(&'static str, Item)>,
+    pub(crate) forwarding_settings: Vec<(&'static str, Item)>,
     /// Whether the backend uses HTTP/2, and whether it uses TLS.
     pub(crate) is_backend_http2: bool,
     pub(crate) is_backend_tls: bool,
     /// Whether the backend is called over TLS when the client connected over TLS.
-    pub(crate) uses_listener_scheme: bool,
+    pub(crate) backend_follows_client_scheme: bool,
     pub(crate) proxy_tls: ProxyTls,
     /// The `rewrite` and `location` directives of the snippets.
     pub(crate) snippet_routes: SnippetRoutes,
@@ -76,11 +76,11 @@ pub(crate) struct IngressOptions {
     pub(crate) has_restricting_plugins: bool,
     pub(crate) upstream_options: UpstreamOptions,
     /// Rate limit rules, each with the suffix of its name.
-    pub(crate) limits: Vec<(&'static str, Item)>,
+    pub(crate) rate_limit_rules: Vec<(&'static str, Item)>,
     /// The reason for rejecting all requests: an access control that Weir cannot enforce.
-    pub(crate) closed_reason: Option<String>,
+    pub(crate) fail_closed_reason: Option<String>,
     /// The unenforceable annotation that causes all Ingresses with the same host to reject requests.
-    pub(crate) host_closing_annotation: Option<String>,
+    pub(crate) host_fail_closed_annotation: Option<String>,
     /// Messages about unsupported annotations.
     pub(crate) warnings: Vec<String>,
     /// Informational messages that do not indicate a difference from the previous controller.
@@ -94,7 +94,7 @@ impl IngressOptions {
     pub(crate) fn fail_closed(&mut self, reason: &str) {
         let text = format!("{reason}; requests are rejected with 503");
         self.unenforced.push(text.clone());
-        self.closed_reason.get_or_insert(text);
+        self.fail_closed_reason.get_or_insert(text);
     }
 
     /// Reports that `annotation` is ignored.
@@ -110,23 +110,23 @@ impl IngressOptions {
     }
 
     /// Whether the Ingress has an access control, or rejects all requests because one cannot be enforced.
-    pub(crate) fn is_protected(&self) -> bool {
-        self.authenticates() || self.restricts_addresses()
+    pub(crate) fn has_access_control(&self) -> bool {
+        self.authenticates() || self.restricts_client_ips()
     }
 
     /// Whether the Ingress authenticates requests, or rejects all requests because an access control cannot be enforced.
     pub(crate) fn authenticates(&self) -> bool {
-        self.closed_reason.is_some() || self.auth.is_some() || self.basic_auth.is_some()
+        self.fail_closed_reason.is_some() || self.external_auth.is_some() || self.basic_auth.is_some()
     }
 
-    pub(crate) fn restricts_addresses(&self) -> bool {
+    pub(crate) fn restricts_client_ips(&self) -> bool {
         let mut sections = self.common_settings.iter();
-        sections.any(|(key, section)| *key == "ip_restriction" && restricts_addresses(section))
+        sections.any(|(key, section)| *key == "ip_restriction" && restricts_client_ips(section))
     }
 
     /// Whether the Ingress has a rate limit that can reject a request.
     pub(crate) fn is_rate_limited(&self) -> bool {
-        self.limits.iter().any(|(_, rule)| is_enforcing(rule))
+        self.rate_limit_rules.iter().any(|(_, rule)| is_enforcing(rule))
     }
 
     /// Returns the `rewrite-target` that applies to `path`.
@@ -141,7 +141,7 @@ impl IngressOptions {
     pub(crate) fn configure_upstream(
         &self,
         mut upstream: Upstream,
-        (host, variables): (&str, Variables<'_>),
+        (host, variables): (&str, NginxVariableValues<'_>),
         keychain: CertificateLoader<'_>,
     ) -> Result<Upstream, Problem> {
         upstream.is_http2 |= self.is_backend_http2;
@@ -149,9 +149,9 @@ impl IngressOptions {
             tls_label: upstream.options.tls_label.take(),
             ..self.upstream_options.clone()
         };
-        if self.uses_tls() {
+        if self.uses_backend_tls() {
             upstream.override_tls(self.proxy_tls.resolve(&upstream, (host, variables), keychain)?);
-        } else if self.uses_listener_scheme {
+        } else if self.backend_follows_client_scheme {
             let tls = self.proxy_tls.resolve(&upstream, (host, variables), keychain)?;
             upstream.listener_tls = Some(Box::new(tls));
         }
@@ -159,7 +159,7 @@ impl IngressOptions {
     }
 
     /// Whether the backend is always called over TLS. With TLS passthrough, plain HTTP requests are also forwarded over TLS.
-    pub(crate) fn uses_tls(&self) -> bool {
+    pub(crate) fn uses_backend_tls(&self) -> bool {
         self.is_backend_tls || self.is_passthrough
     }
 }

@@ -19,7 +19,8 @@ mod snippet_routes;
 pub(super) use canary::{Canary, CanaryCondition};
 pub(super) use external_auth::AuthService;
 pub(super) use headers::{
-    BUILT_IN_HEADERS, HeaderChange, HeaderChanges, Variables, expand_variables, is_constant_per_path,
+    BUILT_IN_HEADERS, HeaderChange, HeaderChanges, NginxVariableValues, expand_variables,
+    is_constant_per_path,
 };
 pub(super) use ingress_options::IngressOptions;
 pub(super) use proxy_tls::ProxyTls;

@@ -1,6 +1,6 @@
 //! The `proxy-ssl-*` settings for TLS connections to the backend.
 
-use super::headers::{Variables, expand_variables};
+use super::headers::{NginxVariableValues, expand_variables};
 use crate::backend::{BackendTls, Upstream};
 use crate::resources::{CertificateLoader, Hostname, Name, Problem, unsupported};
 
@@ -18,7 +18,7 @@ impl ProxyTls {
     pub(crate) fn resolve(
         &self,
         upstream: &Upstream,
-        (host, variables): (&str, Variables<'_>),
+        (host, variables): (&str, NginxVariableValues<'_>),
         keychain: CertificateLoader<'_>,
     ) -> Result<BackendTls, Problem> {
         let tls = upstream.tls.clone();

@@ -15,9 +15,9 @@ pub(crate) struct Rewrite {
     /// The regular expression to match, which starts with `^`.
     pub(crate) pattern: String,
     /// The new path, in which `$1` is the first group.
-    pub(crate) path: String,
+    pub(crate) target_path: String,
     /// Constant query parameters to add.
-    pub(crate) query: Vec<(String, String)>,
+    pub(crate) target_query: Vec<(String, String)>,
     /// The `redirect` section without its path, if the directive redirects the client.
     pub(crate) redirect: Option<Item>,
     /// Whether the directive comes from `server-snippet`, and so applies to all paths of the host.

@@ -105,14 +105,14 @@ pub(crate) struct EndpointConditions {
 /// A Secret, whose `data` values are base64, or a `ConfigMap`, whose values are plain text.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct DataObject {
+pub(crate) struct SecretOrConfigMap {
     pub(crate) metadata: Metadata,
     pub(crate) data: BTreeMap<String, String>,
 }
 
-impl DataObject {
+impl SecretOrConfigMap {
     /// Returns the base64-decoded value of a Secret's `key`.
-    pub(crate) fn decoded(&self, key: &str) -> Option<String> {
+    pub(crate) fn decoded_value(&self, key: &str) -> Option<String> {
         String::from_utf8(STANDARD.decode(self.data.get(key)?).ok()?).ok()
     }
 }

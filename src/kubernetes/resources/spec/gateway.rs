@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::resources::parse::{Lenient, Reference};
+use crate::resources::parse::{Lenient, ObjectReference};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -38,7 +38,7 @@ pub(crate) struct AllowedListeners {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ListenerSetSpec {
-    pub(crate) parent_ref: Reference,
+    pub(crate) parent_ref: ObjectReference,
     #[serde(default)]
     pub(crate) listeners: Vec<Lenient<Listener>>,
 }
@@ -69,35 +69,35 @@ pub(crate) struct GatewayTls {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct GatewayBackendTls {
-    pub(crate) client_certificate_ref: Option<Reference>,
+    pub(crate) client_certificate_ref: Option<ObjectReference>,
 }
 
 /// The client certificate validation settings of a Gateway.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct FrontendTls {
-    pub(crate) default: ClientTls,
-    pub(crate) per_port: Vec<PortTls>,
+    pub(crate) default: FrontendTlsConfig,
+    pub(crate) per_port: Vec<FrontendPortTls>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct ClientTls {
-    pub(crate) validation: Option<ClientValidation>,
+pub(crate) struct FrontendTlsConfig {
+    pub(crate) validation: Option<ClientCertValidation>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct PortTls {
+pub(crate) struct FrontendPortTls {
     pub(crate) port: u16,
     #[serde(default)]
-    pub(crate) tls: ClientTls,
+    pub(crate) tls: FrontendTlsConfig,
 }
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ClientValidation {
+pub(crate) struct ClientCertValidation {
     #[serde(default)]
-    pub(crate) ca_certificate_refs: Vec<Reference>,
+    pub(crate) ca_certificate_refs: Vec<ObjectReference>,
     pub(crate) mode: Option<String>,
 }
 
@@ -119,7 +119,7 @@ pub(crate) struct Listener {
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ListenerTls {
     pub(crate) mode: Option<String>,
-    pub(crate) certificate_refs: Vec<Reference>,
+    pub(crate) certificate_refs: Vec<ObjectReference>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -205,7 +205,7 @@ pub(crate) struct GrantTo {
 pub(crate) struct BackendTlsPolicySpec {
     #[serde(default)]
     pub(crate) target_refs: Vec<PolicyTarget>,
-    pub(crate) validation: BackendValidation,
+    pub(crate) validation: BackendTlsValidation,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -221,9 +221,9 @@ pub(crate) struct PolicyTarget {
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct BackendValidation {
+pub(crate) struct BackendTlsValidation {
     #[serde(default)]
-    pub(crate) ca_certificate_refs: Vec<Reference>,
+    pub(crate) ca_certificate_refs: Vec<ObjectReference>,
     #[serde(rename = "wellKnownCACertificates")]
     pub(crate) well_known: Option<String>,
     pub(crate) hostname: String,

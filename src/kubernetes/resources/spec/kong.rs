@@ -27,7 +27,7 @@ pub(crate) struct ConfigSource {
 impl ConfigSource {
     /// Returns the Secret that a plugin in `namespace` refers to. Only a cluster plugin, which has no namespace, may choose the
     /// Secret's.
-    pub(crate) fn secret(&self, namespace: &str) -> Name {
+    pub(crate) fn secret_name(&self, namespace: &str) -> Name {
         let reference = &self.secret_key_ref;
         let namespace = if namespace.is_empty() {
             &reference.namespace

@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::resources::GATEWAY_API_GROUP;
-use crate::resources::parse::{Lenient, Reference};
+use crate::resources::parse::{Lenient, ObjectReference};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", bound = "R: DeserializeOwned")]
@@ -22,9 +22,9 @@ pub(crate) struct RouteSpec<R> {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ParentRef {
-    #[serde(default = "default_group")]
+    #[serde(default = "default_parent_group")]
     pub(crate) group: String,
-    #[serde(default = "default_kind")]
+    #[serde(default = "default_parent_kind")]
     pub(crate) kind: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) namespace: Option<String>,
@@ -35,11 +35,11 @@ pub(crate) struct ParentRef {
     pub(crate) port: Option<u16>,
 }
 
-fn default_group() -> String {
+fn default_parent_group() -> String {
     GATEWAY_API_GROUP.to_owned()
 }
 
-fn default_kind() -> String {
+fn default_parent_kind() -> String {
     "Gateway".to_owned()
 }
 
@@ -57,8 +57,8 @@ pub(crate) struct HttpRule {
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct HttpMatch {
     pub(crate) path: PathMatch,
-    pub(crate) headers: Vec<NamedValue>,
-    pub(crate) query_params: Vec<NamedValue>,
+    pub(crate) headers: Vec<HeaderOrQueryParam>,
+    pub(crate) query_params: Vec<HeaderOrQueryParam>,
     pub(crate) method: Option<String>,
 }
 
@@ -71,7 +71,7 @@ pub(crate) struct PathMatch {
 
 /// The name and value of a header or query parameter, with the match type if it is used in a match.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct NamedValue {
+pub(crate) struct HeaderOrQueryParam {
     pub(crate) r#type: Option<String>,
     pub(crate) name: String,
     #[serde(default)]
@@ -91,7 +91,7 @@ pub(crate) struct GrpcRule {
 #[serde(default)]
 pub(crate) struct GrpcMatch {
     pub(crate) method: GrpcMethod,
-    pub(crate) headers: Vec<NamedValue>,
+    pub(crate) headers: Vec<HeaderOrQueryParam>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -114,7 +114,7 @@ pub(crate) struct Timeouts {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BackendRef {
     #[serde(flatten)]
-    pub(crate) backend: Reference,
+    pub(crate) backend: ObjectReference,
     pub(crate) port: Option<u16>,
     pub(crate) weight: Option<u32>,
     #[serde(default)]
@@ -123,9 +123,9 @@ pub(crate) struct BackendRef {
 
 impl BackendRef {
     /// Refers to `port` of the Service `name`, in the referrer's namespace.
-    pub(crate) fn service(name: &str, port: Option<u16>) -> Self {
+    pub(crate) fn for_service(name: &str, port: Option<u16>) -> Self {
         Self {
-            backend: Reference::named(name),
+            backend: ObjectReference::named(name),
             port,
             weight: None,
             filters: Vec::new(),
@@ -143,14 +143,14 @@ pub(crate) struct Filter {
     pub(crate) request_redirect: Option<Redirect>,
     pub(crate) url_rewrite: Option<UrlRewrite>,
     pub(crate) cors: Option<Cors>,
-    pub(crate) extension_ref: Option<Reference>,
+    pub(crate) extension_ref: Option<ObjectReference>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct HeaderModifier {
-    pub(crate) set: Vec<NamedValue>,
-    pub(crate) add: Vec<NamedValue>,
+    pub(crate) set: Vec<HeaderOrQueryParam>,
+    pub(crate) add: Vec<HeaderOrQueryParam>,
     pub(crate) remove: Vec<String>,
 }
 

@@ -1,8 +1,8 @@
 //! A Gateway's client certificate goes to the TLS backends of its own routes only.
 
-use crate::tests::{Cluster, assert_valid_config, elements};
+use crate::tests::{Cluster, assert_valid_config, json_array_items};
 
-fn cluster(reference: &str) -> Cluster {
+fn cluster_with_client_cert(reference: &str) -> Cluster {
     Cluster::new(&format!(
         "
 - {{kind: Gateway, name: g, spec: {{gatewayClassName: weir, tls: {{backend: {{clientCertificateRef: {reference}}}}},
@@ -16,8 +16,8 @@ fn cluster(reference: &str) -> Cluster {
 }
 
 fn presents_certificate(cluster: &Cluster, listener: &str) -> bool {
-    let name = cluster.send(listener, "a.test/");
-    let mut upstreams = elements(&cluster.config_document["upstreams"]).into_iter();
+    let name = cluster.simulate_request(listener, "a.test/");
+    let mut upstreams = json_array_items(&cluster.config_document["upstreams"]).into_iter();
     let upstream = upstreams.find(|one| one["name"] == *name).unwrap();
     assert_eq!(upstream["tls"]["server_name"], "one.test");
     upstream["tls"]["certificate"].is_string()
@@ -25,10 +25,13 @@ fn presents_certificate(cluster: &Cluster, listener: &str) -> bool {
 
 #[test]
 fn a_route_on_two_gateways_presents_the_certificate_only_for_its_owner() {
-    let cluster = cluster("{name: cert}");
+    let cluster = cluster_with_client_cert("{name: cert}");
     assert!(presents_certificate(&cluster, "infra_g_80"));
     assert!(!presents_certificate(&cluster, "infra_same_80"));
-    assert_eq!(cluster.send("infra_g_80", "a.test/plain"), "infra_two_8080");
+    assert_eq!(
+        cluster.simulate_request("infra_g_80", "a.test/plain"),
+        "infra_two_8080"
+    );
     assert_valid_config(&cluster, "two Gateways");
 }
 
@@ -39,8 +42,8 @@ fn an_invalid_reference_is_reported_and_no_certificate_is_presented() {
         ("{name: cert, kind: ConfigMap}", "InvalidClientCertificateRef"),
         ("{name: cert, namespace: web}", "RefNotPermitted"),
     ] {
-        let cluster = cluster(reference);
-        let told = cluster.conditions("Gateway g");
+        let cluster = cluster_with_client_cert(reference);
+        let told = cluster.summarize_conditions_of("Gateway g");
         assert!(
             told.starts_with(&format!("Accepted Programmed ResolvedRefs={reason};")),
             "{told}"

@@ -2,17 +2,17 @@
 
 use serde_json::json;
 
-use crate::tests::{Cluster, ConformanceCase, check, elements, text};
+use crate::tests::{Cluster, ConformanceCase, assert_conformance_cases, json_array_items, json_to_text};
 
 #[test]
 fn listener_statuses_are_as_the_conformance_suite_expects() {
-    check(&[
+    assert_conformance_cases(&[
         ConformanceCase {
             name: "GatewayInvalidRouteKind",
-            objects: "
+            objects_yaml: "
 - {kind: Gateway, name: none, spec: {gatewayClassName: weir, listeners: [{name: http, port: 80, protocol: HTTP, allowedRoutes: {kinds: [{kind: InvalidRoute}]}}]}}
 - {kind: Gateway, name: some, spec: {gatewayClassName: weir, listeners: [{name: http, port: 80, protocol: HTTP, allowedRoutes: {kinds: [{kind: InvalidRoute}, {kind: HTTPRoute}]}}]}}",
-            conditions: &[
+            expected_conditions: &[
                 (
                     "Gateway none",
                     "Accepted Programmed=Invalid ResolvedRefs=ListenersNotResolved; \
@@ -24,14 +24,14 @@ fn listener_statuses_are_as_the_conformance_suite_expects() {
                      http: Accepted Programmed ResolvedRefs=InvalidRouteKinds [HTTPRoute] 0",
                 ),
             ],
-            requests: &[],
+            expected_request_outcomes: &[],
         },
         ConformanceCase {
             name: "GatewayListenerUnsupportedProtocol",
-            objects: "
+            objects_yaml: "
 - {kind: Gateway, name: none, spec: {gatewayClassName: weir, listeners: [{name: invalid, port: 1111, protocol: INVALID}]}}
 - {kind: Gateway, name: some, spec: {gatewayClassName: weir, listeners: [{name: http, port: 80, protocol: HTTP}, {name: invalid, port: 1111, protocol: INVALID}]}}",
-            conditions: &[
+            expected_conditions: &[
                 (
                     "Gateway none",
                     "Accepted=ListenersNotValid Programmed=Invalid ResolvedRefs; \
@@ -44,11 +44,11 @@ fn listener_statuses_are_as_the_conformance_suite_expects() {
                      invalid: Accepted=UnsupportedProtocol Programmed=Invalid ResolvedRefs [] 0",
                 ),
             ],
-            requests: &[],
+            expected_request_outcomes: &[],
         },
         ConformanceCase {
             name: "GatewayWithAttachedRoutes",
-            objects: "
+            objects_yaml: "
 - {kind: Gateway, name: two, spec: {gatewayClassName: weir, listeners: [{name: http, port: 80, protocol: HTTP, hostname: foo.example.com,
     allowedRoutes: {kinds: [{kind: HTTPRoute}], namespaces: {from: Selector, selector: {matchLabels: {kubernetes.io/metadata.name: infra}}}}}]}}
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: two}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
@@ -56,7 +56,7 @@ fn listener_statuses_are_as_the_conformance_suite_expects() {
 - {kind: HTTPRoute, name: c, spec: {parentRefs: [{name: two}], hostnames: [not-accepted.test.com], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: Gateway, name: unresolved, spec: {gatewayClassName: weir, listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: does-not-exist}]}}]}}
 - {kind: HTTPRoute, name: d, spec: {parentRefs: [{name: unresolved, sectionName: tls}], rules: [{backendRefs: [{name: does-not-exist, port: 8080}]}]}}",
-            conditions: &[
+            expected_conditions: &[
                 (
                     "Gateway two",
                     "Accepted Programmed ResolvedRefs; http: Accepted Programmed ResolvedRefs [HTTPRoute] 2",
@@ -69,7 +69,7 @@ fn listener_statuses_are_as_the_conformance_suite_expects() {
                 ),
                 ("HTTPRoute d", "unresolved: Accepted ResolvedRefs=BackendNotFound"),
             ],
-            requests: &[],
+            expected_request_outcomes: &[],
         },
     ]);
 }
@@ -151,7 +151,11 @@ fn certificates_are_resolved_as_the_conformance_suite_expects() {
                 format!("Accepted Programmed ResolvedRefs; https: Accepted Programmed ResolvedRefs {HTTPS}")
             }
         };
-        assert_eq!(cluster.conditions("Gateway a"), expected, "{name}: {objects}");
+        assert_eq!(
+            cluster.summarize_conditions_of("Gateway a"),
+            expected,
+            "{name}: {objects}"
+        );
     }
 }
 
@@ -165,29 +169,38 @@ fn listeners_come_and_go_with_their_gateway() {
     let http = "{name: http, port: 80, protocol: HTTP, hostname: data.test.com}";
     let route = "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: a}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}";
     let mut cluster = Cluster::new(&(gateway(https) + route));
-    assert_eq!(cluster.send("infra_a_443", "secure.test.com/"), "infra_one_8080");
+    assert_eq!(
+        cluster.simulate_request("infra_a_443", "secure.test.com/"),
+        "infra_one_8080"
+    );
     let pod_port = |cluster: &Cluster, name: &str| {
-        let listen = elements(&cluster.config_document["listen"]);
-        let found = listen.iter().find(|one| text(&one["name"]) == name);
-        found.map(|one| text(&one["address"]))
+        let listen = json_array_items(&cluster.config_document["listen"]);
+        let found = listen.iter().find(|one| json_to_text(&one["name"]) == name);
+        found.map(|one| json_to_text(&one["address"]))
     };
     let before = pod_port(&cluster, "infra_a_443");
-    cluster.put(&gateway(&format!("{https}, {http}")));
+    cluster.upsert_objects(&gateway(&format!("{https}, {http}")));
     cluster.reconcile();
-    assert_eq!(cluster.send("infra_a_80", "data.test.com/"), "infra_one_8080");
+    assert_eq!(
+        cluster.simulate_request("infra_a_80", "data.test.com/"),
+        "infra_one_8080"
+    );
     assert_eq!(pod_port(&cluster, "infra_a_443"), before);
-    let told = cluster.conditions("Gateway a");
+    let told = cluster.summarize_conditions_of("Gateway a");
     assert!(
         told.contains("https: Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute] 1; http: Accepted"),
         "{told}"
     );
-    cluster.put(&gateway(http));
+    cluster.upsert_objects(&gateway(http));
     cluster.reconcile();
     assert_eq!(pod_port(&cluster, "infra_a_443"), None);
-    assert_eq!(cluster.send("infra_a_80", "data.test.com/"), "infra_one_8080");
+    assert_eq!(
+        cluster.simulate_request("infra_a_80", "data.test.com/"),
+        "infra_one_8080"
+    );
     let status = &cluster.object("Gateway a")["status"];
-    let own = elements(&status["conditions"]);
-    let listeners = elements(&status["listeners"][0]["conditions"]);
+    let own = json_array_items(&status["conditions"]);
+    let listeners = json_array_items(&status["listeners"][0]["conditions"]);
     let mut conditions = own.iter().chain(&listeners);
     assert!(
         conditions.all(|condition| condition["observedGeneration"] == 3),
@@ -201,13 +214,16 @@ fn a_class_is_accepted_with_its_features_and_follows_its_changes() {
     let mut cluster = Cluster::new(
         "- {kind: GatewayClass, namespace: '', name: theirs, spec: {controllerName: example.com/other}}",
     );
-    cluster.put("- {kind: GatewayClass, namespace: '', name: weir, spec: {controllerName: weir-gateway.github.io/gateway, description: new}}");
+    cluster.upsert_objects("- {kind: GatewayClass, namespace: '', name: weir, spec: {controllerName: weir-gateway.github.io/gateway, description: new}}");
     cluster.reconcile();
     let status = &cluster.object("GatewayClass weir")["status"];
     assert_eq!(status["conditions"][0]["observedGeneration"], 2);
-    assert_eq!(cluster.conditions("GatewayClass weir"), "Accepted");
-    let features = elements(&status["supportedFeatures"]);
-    let features: Vec<_> = features.iter().map(|feature| text(&feature["name"])).collect();
+    assert_eq!(cluster.summarize_conditions_of("GatewayClass weir"), "Accepted");
+    let features = json_array_items(&status["supportedFeatures"]);
+    let features: Vec<_> = features
+        .iter()
+        .map(|feature| json_to_text(&feature["name"]))
+        .collect();
     assert!(
         features.is_sorted() && features.contains(&"HTTPRoute".to_owned()),
         "{features:?}"
@@ -224,10 +240,10 @@ fn indistinguishable_listeners_conflict() {
     {name: e, port: 81, protocol: HTTP}]}}",
     );
     let status = &cluster.object("Gateway a")["status"];
-    let listeners = elements(&status["listeners"]);
+    let listeners = json_array_items(&status["listeners"]);
     let told: Vec<_> = listeners
         .iter()
-        .map(|one| crate::tests::summarize(&one["conditions"]))
+        .map(|one| crate::tests::summarize_conditions(&one["conditions"]))
         .collect();
     let conflict = |reason| format!("Accepted={reason} Programmed=Invalid ResolvedRefs Conflicted({reason})");
     assert_eq!(
@@ -244,7 +260,7 @@ fn indistinguishable_listeners_conflict() {
 
 #[test]
 fn a_gateway_can_require_client_certificates() {
-    let authority = crate::tests::certificate(&["ca.test"]).0;
+    let authority = crate::tests::generate_cert_and_key(&["ca.test"]).0;
     let gateway = |name: &str| {
         format!(
             "- {{kind: Gateway, name: a, spec: {{gatewayClassName: weir, listeners: [{{name: https, port: 443, protocol: HTTPS, tls: {{certificateRefs: [{{name: cert}}]}}}}],
@@ -255,17 +271,21 @@ fn a_gateway_can_require_client_certificates() {
     let mut cluster = Cluster::new(&gateway("ca"));
     assert!(
         cluster
-            .conditions("Gateway a")
+            .summarize_conditions_of("Gateway a")
             .contains("https: Accepted=NoValidCACertificate Programmed=Invalid")
     );
     assert_eq!(
         cluster.config_document["listen"].as_array().map(Vec::len),
         Some(3)
     );
-    cluster.put(&map.to_string());
+    cluster.upsert_objects(&map.to_string());
     cluster.reconcile();
-    assert!(cluster.conditions("Gateway a").starts_with("Accepted Programmed"));
-    let listen = elements(&cluster.config_document["listen"]);
+    assert!(
+        cluster
+            .summarize_conditions_of("Gateway a")
+            .starts_with("Accepted Programmed")
+    );
+    let listen = json_array_items(&cluster.config_document["listen"]);
     let found = listen.iter().find(|one| one["name"] == "infra_a_443").unwrap();
-    assert_eq!(text(&found["tls"]["client_ca"]), authority);
+    assert_eq!(json_to_text(&found["tls"]["client_ca"]), authority);
 }

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::tests::{Cluster, elements, text};
+use crate::tests::{Cluster, json_array_items, json_to_text};
 
-fn http_route(name: &str, spec: &str) -> String {
+fn http_route_yaml(name: &str, spec: &str) -> String {
     format!("- {{kind: HTTPRoute, name: {name}, spec: {{{spec}}}}}\n")
 }
 
@@ -26,7 +26,7 @@ fn the_most_specific_listener_answers_alone() {
     for has_hostnames in [false, true] {
         let routes = hosts.map(|(name, _, _)| {
             let hostnames = if has_hostnames { "hostnames: [bar.com, '*.example.com', '*.foo.example.com', abc.foo.example.com]," } else { "" };
-            http_route(name, &format!("parentRefs: [{{name: hosts, sectionName: {name}}}], {hostnames} rules: [{{matches: [{{path: {{value: /{name}}}}}], backendRefs: [{{name: one, port: 8080}}]}}]"))
+            http_route_yaml(name, &format!("parentRefs: [{{name: hosts, sectionName: {name}}}], {hostnames} rules: [{{matches: [{{path: {{value: /{name}}}}}], backendRefs: [{{name: one, port: 8080}}]}}]"))
         });
         let cluster = Cluster::new(&(gateway.clone() + &routes.concat()));
         for (listener, _, host) in hosts {
@@ -37,7 +37,7 @@ fn the_most_specific_listener_answers_alone() {
                     "404"
                 };
                 assert_eq!(
-                    cluster.send("infra_hosts_80", &format!("{host}/{route}")),
+                    cluster.simulate_request("infra_hosts_80", &format!("{host}/{route}")),
                     expected,
                     "{host}/{route}"
                 );
@@ -51,7 +51,7 @@ fn the_most_specific_listener_answers_alone() {
 fn host_precedence_uses_the_route_hostname_before_intersection() {
     let gateway = "- {kind: Gateway, name: hosts, spec: {gatewayClassName: weir, listeners: [{name: a, port: 80, protocol: HTTP, hostname: a.example.com}, {name: b, port: 80, protocol: HTTP}]}}\n";
     let route = |name: &str, hostnames: &str, path: &str| {
-        http_route(
+        http_route_yaml(
             name,
             &format!(
                 "parentRefs: [{{name: hosts}}], hostnames: [{hostnames}], rules: [{{matches: [{{path: {{value: {path}}}}}], backendRefs: [{{name: {name}, port: 8080}}]}}]"
@@ -64,12 +64,15 @@ fn host_precedence_uses_the_route_hostname_before_intersection() {
         + &route("three", "b.example.com", "/");
     let cluster = Cluster::new(&(gateway.to_owned() + &routes));
     assert_eq!(
-        cluster.send("infra_hosts_80", "a.example.com/a/b"),
+        cluster.simulate_request("infra_hosts_80", "a.example.com/a/b"),
         "infra_two_8080"
     );
-    assert_eq!(cluster.send("infra_hosts_80", "x.test.com/a/b"), "infra_one_8080");
     assert_eq!(
-        cluster.send("infra_hosts_80", "b.example.com/a/b"),
+        cluster.simulate_request("infra_hosts_80", "x.test.com/a/b"),
+        "infra_one_8080"
+    );
+    assert_eq!(
+        cluster.simulate_request("infra_hosts_80", "b.example.com/a/b"),
         "infra_three_8080"
     );
 }
@@ -85,14 +88,23 @@ fn the_older_route_wins_among_equal_matches() {
     let older = "- {kind: HTTPRoute, name: z, created: '2025-01-01T00:00:00Z', spec: {".to_owned()
         + &rules("one", "two")
         + "}}\n";
-    let cluster = Cluster::new(&(older + &http_route("a", &rules("three", "two"))));
-    assert_eq!(cluster.send("infra_same_80", "a.test/a/b"), "infra_one_8080");
-    assert_eq!(cluster.send("infra_same_80", "a.test/three"), "infra_three_8080");
-    assert_eq!(cluster.send("infra_same_80", "a.test/three/x"), "infra_two_8080");
+    let cluster = Cluster::new(&(older + &http_route_yaml("a", &rules("three", "two"))));
+    assert_eq!(
+        cluster.simulate_request("infra_same_80", "a.test/a/b"),
+        "infra_one_8080"
+    );
+    assert_eq!(
+        cluster.simulate_request("infra_same_80", "a.test/three"),
+        "infra_three_8080"
+    );
+    assert_eq!(
+        cluster.simulate_request("infra_same_80", "a.test/three/x"),
+        "infra_two_8080"
+    );
     // What would never be reached is not there: the proxy would refuse it.
-    let matches = elements(&cluster.config_document["routes"])
+    let matches = json_array_items(&cluster.config_document["routes"])
         .iter()
-        .map(|route| elements(&route["matches"]).len())
+        .map(|route| json_array_items(&route["matches"]).len())
         .sum::<usize>();
     assert_eq!(matches, 5);
 }
@@ -145,39 +157,47 @@ fn an_unsupported_rule_returns_an_error_and_affects_no_other() {
             rule("/broken", more)
         };
         let rest = "{backendRefs: [{name: two, port: 8080}]}";
-        let cluster = Cluster::new(&http_route(
+        let cluster = Cluster::new(&http_route_yaml(
             "a",
             &format!("parentRefs: [{{name: same}}], rules: [{broken}, {rest}]"),
         ));
         assert_eq!(
-            cluster.conditions("HTTPRoute a"),
+            cluster.summarize_conditions_of("HTTPRoute a"),
             "same: Accepted ResolvedRefs PartiallyInvalid(UnsupportedValue)",
             "{more}"
         );
         let conditions = &cluster.object("HTTPRoute a")["status"]["parents"][0]["conditions"];
-        let message = text(&conditions[2]["message"]);
+        let message = json_to_text(&conditions[2]["message"]);
         assert!(
             message.starts_with("Dropped Rule 0: ") && message.contains(reason),
             "{message}"
         );
-        assert_eq!(cluster.send("infra_same_80", "a.test/broken"), answer, "{more}");
         assert_eq!(
-            cluster.send("infra_same_80", "a.test/"),
+            cluster.simulate_request("infra_same_80", "a.test/broken"),
+            answer,
+            "{more}"
+        );
+        assert_eq!(
+            cluster.simulate_request("infra_same_80", "a.test/"),
             "infra_two_8080",
             "{more}"
         );
         // Without another rule, the route is not accepted, and its requests are still refused.
-        let cluster = Cluster::new(&http_route(
+        let cluster = Cluster::new(&http_route_yaml(
             "a",
             &format!("parentRefs: [{{name: same}}], rules: [{broken}]"),
         ));
         assert_eq!(
-            cluster.conditions("HTTPRoute a"),
+            cluster.summarize_conditions_of("HTTPRoute a"),
             "same: Accepted=UnsupportedValue ResolvedRefs",
             "{more}"
         );
         let answer = if answer == "500" { "500" } else { "404" };
-        assert_eq!(cluster.send("infra_same_80", "a.test/broken"), answer, "{more}");
+        assert_eq!(
+            cluster.simulate_request("infra_same_80", "a.test/broken"),
+            answer,
+            "{more}"
+        );
     }
 }
 
@@ -187,9 +207,9 @@ fn filters_become_the_equivalent_route_settings() {
         let spec = format!(
             "parentRefs: [{{name: same}}], rules: [{{matches: [{{path: {{value: /a}}}}], backendRefs: [{{name: one, port: 8080}}], timeouts: {{request: 1h30m, backendRequest: 99999h}}, filters: [{filters}]}}]"
         );
-        let cluster = Cluster::new(&http_route("a", &spec));
+        let cluster = Cluster::new(&http_route_yaml("a", &spec));
         assert_eq!(
-            cluster.conditions("HTTPRoute a"),
+            cluster.summarize_conditions_of("HTTPRoute a"),
             "same: Accepted ResolvedRefs",
             "{filters}"
         );
@@ -200,15 +220,18 @@ fn filters_become_the_equivalent_route_settings() {
     );
     assert_eq!(route["rewrite"], json!({"host": "b.test", "prefix": "/"}));
     assert_eq!(
-        (text(&route["total_timeout"]), text(&route["response_timeout"])),
+        (
+            json_to_text(&route["total_timeout"]),
+            json_to_text(&route["response_timeout"])
+        ),
         ("1h 30m".to_owned(), "0s".to_owned())
     );
     let route = rule(
         "{type: RequestMirror, requestMirror: {backendRef: {name: two, port: 8080}, fraction: {numerator: 1, denominator: 3}}}, {type: RequestMirror, requestMirror: {backendRef: {name: three, port: 8080}}}",
     );
-    let mirrors: Vec<_> = elements(&route["mirror"])
+    let mirrors: Vec<_> = json_array_items(&route["mirror"])
         .iter()
-        .map(|one| (text(&one["upstream"]), one["share"].as_f64()))
+        .map(|one| (json_to_text(&one["upstream"]), one["share"].as_f64()))
         .collect();
     assert_eq!(
         mirrors,
@@ -248,24 +271,27 @@ fn grpc_calls_match_by_service_and_method() {
         ("shop.Users/Get", "404"),
     ] {
         assert_eq!(
-            cluster.send("infra_same_80", &format!("POST grpc.test/{path}")),
+            cluster.simulate_request("infra_same_80", &format!("POST grpc.test/{path}")),
             answer,
             "{path}"
         );
     }
     // Of two kinds of routes for one host the older is accepted.
     assert_eq!(
-        cluster.conditions("HTTPRoute b"),
+        cluster.summarize_conditions_of("HTTPRoute b"),
         "same: Accepted=HostnameConflict ResolvedRefs"
     );
-    assert_eq!(cluster.conditions("HTTPRoute c"), "same: Accepted ResolvedRefs");
+    assert_eq!(
+        cluster.summarize_conditions_of("HTTPRoute c"),
+        "same: Accepted ResolvedRefs"
+    );
 }
 
 #[test]
 fn the_status_of_other_controllers_is_preserved() {
     let theirs =
         json!({"parentRef": {"name": "theirs"}, "controllerName": "example.com/other", "conditions": []});
-    let mut cluster = Cluster::new(&http_route("a", "parentRefs: [{name: same}], rules: []"));
+    let mut cluster = Cluster::new(&http_route_yaml("a", "parentRefs: [{name: same}], rules: []"));
     let mut route = cluster.object("HTTPRoute a").clone();
     let own = route["status"]["parents"][0].clone();
     let condition = json!({"type": "example.com/Seen", "status": "True"});
@@ -297,7 +323,7 @@ fn the_status_of_other_controllers_is_preserved() {
 
 #[test]
 fn the_oldest_backend_tls_policy_applies() {
-    let authority = crate::tests::certificate(&["ca.test"]).0;
+    let authority = crate::tests::generate_cert_and_key(&["ca.test"]).0;
     let policy = |name: &str, created: &str, target: &str, ca: &str, hostname: &str| {
         json!({"kind": "BackendTLSPolicy", "name": name, "created": created, "spec": {
             "targetRefs": [{"group": "", "kind": "Service", "name": target}],
@@ -311,18 +337,18 @@ fn the_oldest_backend_tls_policy_applies() {
         policy("c", "2026-01-01T00:00:00Z", "two", "empty", "c.test"),
         policy("d", "2026-01-01T00:00:00Z", "three", "ca", "unused.test"),
     ]);
-    let mut cluster = Cluster::new(&http_route(
+    let mut cluster = Cluster::new(&http_route_yaml(
         "a",
         "parentRefs: [{name: same}], rules: [{matches: [{path: {value: /one}}], backendRefs: [{name: one, port: 8080}]}, {matches: [{path: {value: /two}}], backendRefs: [{name: two, port: 8080}]}]",
     ));
-    cluster.put(&objects.to_string());
+    cluster.upsert_objects(&objects.to_string());
     cluster.reconcile();
     let tls = &cluster.config_document["upstreams"][0]["tls"];
     assert_eq!(
-        (text(&tls["server_name"]), text(&tls["ca_file"])),
+        (json_to_text(&tls["server_name"]), json_to_text(&tls["ca_file"])),
         ("older.test".to_owned(), authority)
     );
-    assert_eq!(cluster.send("infra_same_80", "a.test/two"), "500");
+    assert_eq!(cluster.simulate_request("infra_same_80", "a.test/two"), "500");
     for (name, told) in [
         ("a", "same: Accepted=Conflicted ResolvedRefs"),
         ("b", "same: Accepted ResolvedRefs"),
@@ -333,7 +359,7 @@ fn the_oldest_backend_tls_policy_applies() {
         ("d", ""),
     ] {
         assert_eq!(
-            cluster.conditions(&format!("BackendTLSPolicy {name}")),
+            cluster.summarize_conditions_of(&format!("BackendTLSPolicy {name}")),
             told,
             "{name}"
         );

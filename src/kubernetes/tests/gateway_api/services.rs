@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use crate::gateway_api::services::service_name;
 use crate::options::Options;
 use crate::resources::{Kind, Name};
-use crate::tests::{Cluster, elements, text};
+use crate::tests::{Cluster, json_array_items, json_to_text};
 
-fn service(cluster: &Cluster, gateway: &str) -> Value {
+fn service_of_gateway(cluster: &Cluster, gateway: &str) -> Value {
     let name = service_name(&Name::new("infra", gateway), &cluster.options);
     cluster.object(&format!("Service weir/{name}")).clone()
 }
@@ -18,7 +18,7 @@ fn each_gateway_has_a_service_of_its_own_that_leads_to_ports_of_its_own() {
         "- {kind: Gateway, name: a, spec: {gatewayClassName: weir, infrastructure: {labels: {team: shop}, annotations: {cost: low}},
     listeners: [{name: a, port: 80, protocol: HTTP}, {name: b, port: 80, protocol: HTTP, hostname: b.test}, {name: c, port: 8080, protocol: HTTP}]}}",
     );
-    let service = service(&cluster, "a");
+    let service = service_of_gateway(&cluster, "a");
     let labels = json!({"gateway.networking.k8s.io/gateway-name": "a", "team": "shop", "weir-gateway.github.io/instance": "weir"});
     assert_eq!(service["metadata"]["labels"], labels);
     assert_eq!(service["metadata"]["annotations"]["cost"], "low");
@@ -27,14 +27,14 @@ fn each_gateway_has_a_service_of_its_own_that_leads_to_ports_of_its_own() {
         service["spec"]["selector"],
         json!({"app.kubernetes.io/name": "weir"})
     );
-    let ports: Vec<_> = elements(&service["spec"]["ports"])
+    let ports: Vec<_> = json_array_items(&service["spec"]["ports"])
         .iter()
         .map(|one| one["port"].clone())
         .collect();
     assert_eq!(ports, [80, 8080]);
-    let addresses: Vec<_> = elements(&cluster.config_document["listen"])
+    let addresses: Vec<_> = json_array_items(&cluster.config_document["listen"])
         .iter()
-        .map(|one| text(&one["address"]))
+        .map(|one| json_to_text(&one["address"]))
         .collect();
     let expected: Vec<_> = (10_000..10_005).map(|port| format!("0.0.0.0:{port}")).collect();
     let mut sorted = addresses.clone();
@@ -45,15 +45,15 @@ fn each_gateway_has_a_service_of_its_own_that_leads_to_ports_of_its_own() {
 #[test]
 fn a_port_of_the_pods_stays_with_its_gateway_and_is_given_to_no_other_while_a_service_has_it() {
     let mut cluster = Cluster::new("");
-    let former = service(&cluster, "same")["spec"]["ports"].clone();
+    let former = service_of_gateway(&cluster, "same")["spec"]["ports"].clone();
     // One comes that is sorted before all others, and one goes.
-    cluster.put("- {kind: Gateway, name: aaa, spec: {gatewayClassName: weir, listeners: [{name: a, port: 80, protocol: HTTP}]}}");
+    cluster.upsert_objects("- {kind: Gateway, name: aaa, spec: {gatewayClassName: weir, listeners: [{name: a, port: 80, protocol: HTTP}]}}");
     cluster.objects.remove(Kind::Gateway, &Name::new("infra", "all"));
     cluster.reconcile();
-    assert_eq!(service(&cluster, "same")["spec"]["ports"], former);
+    assert_eq!(service_of_gateway(&cluster, "same")["spec"]["ports"], former);
     // The Service of the one that went is still there.
     let ports = ["aaa", "all", "backend", "same"]
-        .map(|name| service(&cluster, name)["spec"]["ports"][0]["targetPort"].clone());
+        .map(|name| service_of_gateway(&cluster, name)["spec"]["ports"][0]["targetPort"].clone());
     assert_eq!(ports, [10_003, 10_000, 10_001, 10_002]);
 }
 
@@ -85,7 +85,7 @@ fn a_requested_address_must_be_assigned() {
             "- {{kind: Gateway, name: a, spec: {{gatewayClassName: weir, addresses: [{address}], listeners: [{{name: a, port: 80, protocol: HTTP}}]}}}}"
         )
     };
-    let told = |address: &str| Cluster::new(&gateway(address)).conditions("Gateway a");
+    let told = |address: &str| Cluster::new(&gateway(address)).summarize_conditions_of("Gateway a");
     // The first Service gets the first address of the cluster's load balancer.
     assert!(told("{value: 198.51.100.1}").starts_with("Accepted Programmed ResolvedRefs"));
     assert!(told("{type: IPAddress}").starts_with("Accepted Programmed ResolvedRefs"));

@@ -5,20 +5,22 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::json;
 
-use super::nginx::{HTTP_LISTENER, cluster, config_map, ingress};
-use super::tenants::{ALLOWLIST, in_namespace, random_ingress, request_settings};
-use crate::tests::{Cluster, elements, text};
+use super::nginx::{HTTP_LISTENER, config_map_yaml, ingress_yaml, nginx_cluster_with};
+use super::tenants::{
+    ALLOWLIST_ANNOTATION, random_ingress, route_settings_for_request, with_namespace_and_year,
+};
+use crate::tests::{Cluster, json_array_items, json_to_text};
 
 const CHALLENGE_URL: &str = "a.test/.well-known/acme-challenge/NzRQOsG_xaaa-bbbb";
 const SOLVER_UPSTREAM: &str = "web_one_8080";
 
 /// Returns the solver Ingress that cert-manager creates, with additional `annotations`.
-fn solver(annotations: &str, class: &str, path_type: &str) -> String {
+fn solver_ingress_yaml(annotations: &str, class: &str, path_type: &str) -> String {
     let annotations = format!("whitelist-source-range: '0.0.0.0/0,::/0', {annotations}");
-    in_namespace(
+    with_namespace_and_year(
         "web",
         2031,
-        &ingress("solver", &annotations, &format!("{CHALLENGE_URL} one"), ""),
+        &ingress_yaml("solver", &annotations, &format!("{CHALLENGE_URL} one"), ""),
     )
     .replace("ImplementationSpecific", path_type)
     .replace("Name: nginx", &format!("Name: {class}"))
@@ -32,26 +34,26 @@ fn a_solver_gets_its_challenge_and_no_other_request() {
         let random = &mut StdRng::seed_from_u64(seed);
         let mut objects = String::new();
         for (year, namespace) in (2020..).zip(["infra", "infra", "infra", "app"]) {
-            objects += &in_namespace(
+            objects += &with_namespace_and_year(
                 namespace,
                 year,
                 &random_ingress(random, &format!("i{year}"), &["a.test"]),
             );
         }
         if random.random_bool(0.3) {
-            objects += &in_namespace("web", 2030, &random_ingress(random, "other", &["a.test"]));
+            objects += &with_namespace_and_year("web", 2030, &random_ingress(random, "other", &["a.test"]));
         }
         if random.random_bool(0.2) {
-            objects += &config_map("whitelist-source-range: 10.0.0.0/8");
+            objects += &config_map_yaml("whitelist-source-range: 10.0.0.0/8");
         }
-        let mut cluster = cluster(&[]);
+        let mut cluster = nginx_cluster_with(&[]);
         cluster.options.take_over.insert("kong".to_owned());
         let [class, path_type] = [
             &["nginx", "weir", "kong"][..],
             &["Exact", "ImplementationSpecific"],
         ]
         .map(|texts| *texts.choose(random).unwrap());
-        let solver = solver("", class, path_type);
+        let solver = solver_ingress_yaml("", class, path_type);
         let requests = [
             "a.test/",
             "a.test/admin",
@@ -61,15 +63,16 @@ fn a_solver_gets_its_challenge_and_no_other_request() {
             &format!("{CHALLENGE_URL}0"),
         ];
         let [before, after] = [&objects, &solver].map(|added| {
-            cluster.put(added);
+            cluster.upsert_objects(added);
             cluster.reconcile();
-            requests.map(|request| request_settings(&cluster, &format!("{request} scheme:http")))
+            requests.map(|request| route_settings_for_request(&cluster, &format!("{request} scheme:http")))
         });
         let context = format!("seed {seed}\n{objects}{solver}");
         for (before, after) in before.iter().zip(&after).filter(|(before, _)| before.is_some()) {
             assert_eq!(before, after, "{context}");
         }
-        let route = &request_settings(&cluster, &format!("{CHALLENGE_URL} scheme:http")).unwrap()["route"];
+        let route =
+            &route_settings_for_request(&cluster, &format!("{CHALLENGE_URL} scheme:http")).unwrap()["route"];
         assert_eq!(
             (&route["name"], &route["upstream"]),
             (&json!("ingress_web_solver_0-0"), &json!(SOLVER_UPSTREAM)),
@@ -77,7 +80,7 @@ fn a_solver_gets_its_challenge_and_no_other_request() {
         );
         let owner = before[5]
             .as_ref()
-            .filter(|one| !text(&one["route"]["name"]).starts_with("ingress_web_"));
+            .filter(|one| !json_to_text(&one["route"]["name"]).starts_with("ingress_web_"));
         if owner.is_some_and(|one| one["rules"] != json!([])) {
             guarded += 1;
             assert_eq!(
@@ -93,25 +96,28 @@ fn a_solver_gets_its_challenge_and_no_other_request() {
 fn a_solver_below_a_protected_path_cannot_use_the_credentials_of_the_host() {
     let own = r#"affinity: cookie, configuration-snippet: 'more_set_headers "Content-Security-Policy: img-src a";'"#;
     for protection in [
-        ALLOWLIST,
+        ALLOWLIST_ANNOTATION,
         "limit-rps: '5'",
         "auth-url: 'https://id.test/'",
         "auth-tls-secret: ca",
     ] {
-        let cluster = cluster(&[
-            ingress("web", protection, "a.test/ one", ""),
-            solver(own, "nginx", "Exact"),
+        let cluster = nginx_cluster_with(&[
+            ingress_yaml("web", protection, "a.test/ one", ""),
+            solver_ingress_yaml(own, "nginx", "Exact"),
         ]);
         let route = cluster.route_for(HTTP_LISTENER, CHALLENGE_URL).unwrap();
         assert!(
-            text(&route["upstream"]).starts_with(SOLVER_UPSTREAM),
+            json_to_text(&route["upstream"]).starts_with(SOLVER_UPSTREAM),
             "{protection}"
         );
         assert_eq!(
-            elements(&route["request_headers"]["remove"]),
+            json_array_items(&route["request_headers"]["remove"]),
             ["Authorization", "Cookie"]
         );
-        assert_eq!(elements(&route["response_headers"]["remove"]), ["Set-Cookie"]);
+        assert_eq!(
+            json_array_items(&route["response_headers"]["remove"]),
+            ["Set-Cookie"]
+        );
         assert_eq!(
             route["response_headers"]["set"],
             json!({"Content-Security-Policy": "sandbox"})
@@ -123,21 +129,21 @@ fn a_solver_below_a_protected_path_cannot_use_the_credentials_of_the_host() {
 
 #[test]
 fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
-    let solver = solver("", "nginx", "Exact");
+    let solver = solver_ingress_yaml("", "nginx", "Exact");
     let transformer = solver.replace("annotations: {", r#"annotations: {"konghq.com/plugins": p, "#)
         + "- {kind: KongPlugin, namespace: web, name: p, plugin: response-transformer, config: {remove: {headers: [Content-Security-Policy]}}}\n";
     let directory = "a.test/.well-known/acme-challenge/";
     for (annotations, url, guest) in [
-        (ALLOWLIST, "a.test/", solver.replace("Exact", "Prefix")),
+        (ALLOWLIST_ANNOTATION, "a.test/", solver.replace("Exact", "Prefix")),
         (
-            ALLOWLIST,
+            ALLOWLIST_ANNOTATION,
             "a.test/",
             solver
                 .replace("Exact", "ImplementationSpecific")
                 .replace("NzRQOsG_xaaa-bbbb", ""),
         ),
-        (ALLOWLIST, "a.test/", transformer),
-        (ALLOWLIST, directory, solver.clone()),
+        (ALLOWLIST_ANNOTATION, "a.test/", transformer),
+        (ALLOWLIST_ANNOTATION, directory, solver.clone()),
         (
             "limit-rps: '5', use-regex: 'true'",
             "a.test/.well-known/acme-challenge/[^/]+",
@@ -150,9 +156,9 @@ fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
             solver.replace("a.test", "id.test"),
         ),
     ] {
-        let login = ingress("login", "", "id.test/ one", "");
-        let cluster = cluster(&[
-            ingress("web", annotations, &format!("{url} one"), ""),
+        let login = ingress_yaml("login", "", "id.test/ one", "");
+        let cluster = nginx_cluster_with(&[
+            ingress_yaml("web", annotations, &format!("{url} one"), ""),
             login,
             guest.clone(),
         ]);
@@ -161,16 +167,22 @@ fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
             CHALLENGE_URL.replace("a.test", "id.test"),
         ] {
             assert_ne!(
-                cluster.send(HTTP_LISTENER, &request),
+                cluster.simulate_request(HTTP_LISTENER, &request),
                 SOLVER_UPSTREAM,
                 "{annotations} {url} {guest}"
             );
         }
     }
-    let mut cluster = cluster(&[ingress("web", ALLOWLIST, "a.test/ one", ""), solver]);
+    let mut cluster = nginx_cluster_with(&[
+        ingress_yaml("web", ALLOWLIST_ANNOTATION, "a.test/ one", ""),
+        solver,
+    ]);
     cluster.options.has_exclusive_hosts = true;
     cluster.reconcile();
-    assert_eq!(cluster.send(HTTP_LISTENER, CHALLENGE_URL), "infra_one_8080");
+    assert_eq!(
+        cluster.simulate_request(HTTP_LISTENER, CHALLENGE_URL),
+        "infra_one_8080"
+    );
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::nginx::{HTTP_LISTENER, cluster, config_map, ingress};
+use super::nginx::{HTTP_LISTENER, config_map_yaml, ingress_yaml, nginx_cluster_with};
 use crate::NginxConfigMap;
 use crate::gateway_api::services;
 use crate::resources::Kind;
@@ -10,8 +10,9 @@ use crate::tests::Cluster;
 use crate::translate::pipeline::translate;
 
 /// Returns a cluster in which the ConfigMap of ingress-nginx had `data` and was then deleted.
-fn cluster_after_uninstall(data: &str) -> Cluster {
-    let mut cluster = cluster(&[config_map(data), ingress("web", "", "a.test/ one", "")]);
+fn cluster_after_nginx_uninstall(data: &str) -> Cluster {
+    let mut cluster =
+        nginx_cluster_with(&[config_map_yaml(data), ingress_yaml("web", "", "a.test/ one", "")]);
     cluster
         .objects
         .remove(Kind::ConfigMap, &NginxConfigMap::Standard.name());
@@ -21,8 +22,9 @@ fn cluster_after_uninstall(data: &str) -> Cluster {
 
 #[test]
 fn the_last_settings_stay_in_force_until_there_is_a_new_config_map() {
-    let mut cluster = cluster_after_uninstall("whitelist-source-range: 10.0.0.0/8, proxy-body-size: 2k");
-    let route = cluster.route("ingress_infra_web_0-0");
+    let mut cluster =
+        cluster_after_nginx_uninstall("whitelist-source-range: 10.0.0.0/8, proxy-body-size: 2k");
+    let route = cluster.proxy_route_named("ingress_infra_web_0-0");
     assert_eq!(
         [&route["ip_restriction"]["allow"][0], &route["body_bytes_max"]],
         [&json!("10.0.0.0/8"), &json!(2048)]
@@ -32,7 +34,7 @@ fn the_last_settings_stay_in_force_until_there_is_a_new_config_map() {
         ["ConfigMap ingress-nginx/ingress-nginx-controller"]
     );
     for step in ["created", "deleted again"] {
-        cluster.put(&config_map(""));
+        cluster.upsert_objects(&config_map_yaml(""));
         cluster.reconcile();
         if step != "created" {
             cluster
@@ -41,7 +43,7 @@ fn the_last_settings_stay_in_force_until_there_is_a_new_config_map() {
             cluster.reconcile();
         }
         assert!(
-            cluster.route("ingress_infra_web_0-0")["ip_restriction"].is_null(),
+            cluster.proxy_route_named("ingress_infra_web_0-0")["ip_restriction"].is_null(),
             "{step}"
         );
         assert_eq!(cluster.unenforced(), [""; 0], "{step}");
@@ -50,23 +52,24 @@ fn the_last_settings_stay_in_force_until_there_is_a_new_config_map() {
 
 #[test]
 fn a_pod_that_cannot_write_the_copy_remembers_the_settings() {
-    let mut cluster = cluster(&[
-        config_map("block-user-agents: bot"),
-        ingress("web", "", "a.test/ one", ""),
+    let mut cluster = nginx_cluster_with(&[
+        config_map_yaml("block-user-agents: bot"),
+        ingress_yaml("web", "", "a.test/ one", ""),
     ]);
-    cluster.options.last_nginx_settings = translate(&cluster.objects, &cluster.options).nginx_settings;
+    cluster.options.last_nginx_settings = translate(&cluster.objects, &cluster.options).nginx_settings_backup;
     cluster
         .objects
         .remove(Kind::ConfigMap, &NginxConfigMap::Standard.name());
     cluster
         .objects
-        .remove(Kind::Service, &services::ingress_service(&cluster.options));
+        .remove(Kind::Service, &services::ingress_service_name(&cluster.options));
     cluster.reconcile();
-    assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503");
+    assert_eq!(cluster.simulate_request(HTTP_LISTENER, "a.test/"), "503");
 }
 
 #[test]
 fn settings_that_are_too_large_to_copy_close_the_ingresses() {
-    let cluster = cluster_after_uninstall(&format!("location-snippet: '{}'", "gzip on;".repeat(20_000)));
-    assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503");
+    let cluster =
+        cluster_after_nginx_uninstall(&format!("location-snippet: '{}'", "gzip on;".repeat(20_000)));
+    assert_eq!(cluster.simulate_request(HTTP_LISTENER, "a.test/"), "503");
 }

@@ -4,12 +4,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::nginx::{HTTP_LISTENER, TLS_SPEC, cluster, events, ingress};
-use crate::tests::{Cluster, certificate, elements, text};
+use super::nginx::{HTTP_LISTENER, TLS_SPEC, events_text, ingress_yaml, nginx_cluster_with};
+use crate::tests::{Cluster, generate_cert_and_key, json_array_items, json_to_text};
 
 const HTTPS_LISTENER: &str = "weir_ingress__443";
 
-fn upstream(cluster: &Cluster, listener: &str, host: &str) -> Value {
+fn upstream_for_host(cluster: &Cluster, listener: &str, host: &str) -> Value {
     cluster.upstream_of(
         &cluster
             .route_for(listener, &format!("{host}/ scheme:https"))
@@ -27,11 +27,11 @@ fn a_backend_may_name_the_target_port() {
         ("number: 9", "nginx", "503"),
         ("number: 3000", "weir", "503"),
     ] {
-        let web = ingress("web", "", "a.test/ one", "")
+        let web = ingress_yaml("web", "", "a.test/ one", "")
             .replace("number: 8080", port)
             .replace("Name: nginx", &format!("Name: {class}"));
         assert_eq!(
-            cluster(&[service.to_owned(), web]).send(HTTP_LISTENER, "a.test/"),
+            nginx_cluster_with(&[service.to_owned(), web]).simulate_request(HTTP_LISTENER, "a.test/"),
             expected,
             "{port} {class}"
         );
@@ -58,11 +58,11 @@ fn each_ingress_chooses_its_own_protocol_whatever_the_service_says() {
             "- {{kind: Service, name: one, annotations: {{{annotation}}}, spec: {{ports: [{{port: 8080, appProtocol: {hint}}}]}}}}\n"
         );
         let all = choices.iter().enumerate().map(|(index, (choice, _))| {
-            ingress(&format!("i{index}"), choice, &format!("h{index}.test/ one"), "")
+            ingress_yaml(&format!("i{index}"), choice, &format!("h{index}.test/ one"), "")
         });
-        let cluster = cluster(&all.chain([service]).collect::<Vec<_>>());
+        let cluster = nginx_cluster_with(&all.chain([service]).collect::<Vec<_>>());
         for (index, (choice, expected)) in choices.iter().enumerate() {
-            let upstream = upstream(&cluster, HTTP_LISTENER, &format!("h{index}.test"));
+            let upstream = upstream_for_host(&cluster, HTTP_LISTENER, &format!("h{index}.test"));
             assert!(upstream.is_object(), "{choice} {annotation} {hint}");
             assert_eq!(
                 (upstream["tls"].is_object(), upstream["protocol"] == "h2"),
@@ -75,15 +75,16 @@ fn each_ingress_chooses_its_own_protocol_whatever_the_service_says() {
 
 #[test]
 fn auto_http_follows_the_listener() {
-    let cluster = cluster(&[ingress(
+    let cluster = nginx_cluster_with(&[ingress_yaml(
         "web",
         "backend-protocol: AUTO_HTTP, ssl-redirect: 'false'",
         "a.test/ one",
         TLS_SPEC,
     )]);
-    let upstreams = [HTTP_LISTENER, HTTPS_LISTENER].map(|listener| upstream(&cluster, listener, "a.test"));
+    let upstreams =
+        [HTTP_LISTENER, HTTPS_LISTENER].map(|listener| upstream_for_host(&cluster, listener, "a.test"));
     assert_eq!(
-        upstreams.map(|one| (text(&one["name"]), one["tls"].is_object())),
+        upstreams.map(|one| (json_to_text(&one["name"]), one["tls"].is_object())),
         [
             ("infra_one_8080".to_owned(), false),
             ("infra_one_8080_tls".to_owned(), true)
@@ -93,17 +94,17 @@ fn auto_http_follows_the_listener() {
 
 #[test]
 fn proxy_ssl_annotations_set_the_server_name_the_authorities_and_the_client_certificate() {
-    let (cert, key) = certificate(&["api.example"]);
+    let (cert, key) = generate_cert_and_key(&["api.example"]);
     let data = json!({"ca.crt": STANDARD.encode(&cert), "tls.crt": STANDARD.encode(&cert), "tls.key": STANDARD.encode(key)});
     let secure = |name: &str, annotations: &str| {
-        ingress(
+        ingress_yaml(
             name,
             &format!("backend-protocol: HTTPS, {annotations}"),
             &format!("{name}.test/ one"),
             "",
         )
     };
-    let cluster = cluster(&[
+    let cluster = nginx_cluster_with(&[
         format!("- {{kind: Secret, name: ca, data: {data}}}\n"),
         secure("named", "proxy-ssl-name: $host, proxy-ssl-server-name: 'on'"),
         secure(
@@ -114,7 +115,7 @@ fn proxy_ssl_annotations_set_the_server_name_the_authorities_and_the_client_cert
         secure("foreign", "proxy-ssl-secret: web/cert"),
         secure("trustless", "proxy-ssl-verify: 'on'"),
     ]);
-    let tls = |host| upstream(&cluster, HTTP_LISTENER, host)["tls"].clone();
+    let tls = |host| upstream_for_host(&cluster, HTTP_LISTENER, host)["tls"].clone();
     assert_eq!(
         tls("named.test"),
         json!({"server_name": "named.test", "insecure_accept_any_certificate": true})
@@ -132,31 +133,32 @@ fn proxy_ssl_annotations_set_the_server_name_the_authorities_and_the_client_cert
             .all(|key| verified[key].is_string())
     );
     assert_eq!(
-        ["missing", "foreign", "trustless"].map(|name| cluster.send(HTTP_LISTENER, &format!("{name}.test/"))),
+        ["missing", "foreign", "trustless"]
+            .map(|name| cluster.simulate_request(HTTP_LISTENER, &format!("{name}.test/"))),
         ["503"; 3]
     );
-    assert!(!events(&cluster).contains("verified:"));
+    assert!(!events_text(&cluster).contains("verified:"));
 }
 
 #[test]
 fn the_hosts_of_one_secret_share_a_certificate() {
     let one = |number| {
-        ingress(
+        ingress_yaml(
             &format!("i{number}"),
             "",
             &format!("h{number}.test/ one"),
             &TLS_SPEC.replace("a.test", &format!("h{number}.test")),
         )
     };
-    let cluster = cluster(&(0..3).map(one).collect::<Vec<_>>());
-    let certificates: Vec<_> = elements(&cluster.config_document["listen"])
+    let cluster = nginx_cluster_with(&(0..3).map(one).collect::<Vec<_>>());
+    let certificates: Vec<_> = json_array_items(&cluster.config_document["listen"])
         .iter()
-        .flat_map(|one| elements(&one["tls"]["certificates"]))
+        .flat_map(|one| json_array_items(&one["tls"]["certificates"]))
         .collect();
     assert_eq!(
         certificates
             .iter()
-            .map(|one| elements(&one["hosts"]).len())
+            .map(|one| json_array_items(&one["hosts"]).len())
             .collect::<Vec<_>>(),
         [3]
     );

@@ -5,10 +5,10 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use super::nginx::{HTTP_LISTENER, cluster, config_map, ingress};
-use super::tenants::{in_namespace, random_ingress};
+use super::nginx::{HTTP_LISTENER, config_map_yaml, ingress_yaml, nginx_cluster_with};
+use super::tenants::{random_ingress, with_namespace_and_year};
 use crate::ingress::NGINX_PREFIX;
-use crate::tests::{Cluster, outcome};
+use crate::tests::{Cluster, summarize_route_action};
 
 /// Sets of ingress-nginx annotations that enforce nothing.
 const NO_OP_ANNOTATIONS: [&[(&str, &str)]; 12] = [
@@ -105,7 +105,7 @@ fn routing_results(objects: &str) -> Vec<Value> {
         "- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}",
     );
     cluster.options.take_over = ["kong", "nginx"].map(str::to_owned).into();
-    cluster.put(objects);
+    cluster.upsert_objects(objects);
     cluster.reconcile();
     let paths = [
         "/", "/admin", "/admin/", "/admin/x", "/ADMIN", "/adminx", "/api/x", "/z",
@@ -117,7 +117,11 @@ fn routing_results(objects: &str) -> Vec<Value> {
         let route = cluster.route_for(HTTP_LISTENER, &request);
         json!([
             request,
-            route.map(|route| json!([route["name"], outcome(&route), route["tls_passthrough"]]))
+            route.map(|route| json!([
+                route["name"],
+                summarize_route_action(&route),
+                route["tls_passthrough"]
+            ]))
         ])
     };
     requests.map(result).collect()
@@ -134,16 +138,16 @@ fn neutral_settings_change_the_route_of_no_request() {
             "global-auth-url: 'https://id.test/'",
             "block-cidrs: 10.0.0.0/8",
         ];
-        let mut plain = config_map(global.choose(random).unwrap());
+        let mut plain = config_map_yaml(global.choose(random).unwrap());
         let mut changed = plain.clone();
         for (year, namespace) in (2020..).zip(["infra", "infra", "app", "web"]) {
             let name = format!("i{year}");
             let one = match year == 2020 && random.random_bool(0.5) {
-                true => ingress(&name, "", "a.test/ one", ""),
+                true => ingress_yaml(&name, "", "a.test/ one", ""),
                 false => random_ingress(random, &name, &["a.test"]),
             };
-            plain += &in_namespace(namespace, year, &one);
-            changed += &in_namespace(namespace, year, &with_no_op_setting(random, &name, &one));
+            plain += &with_namespace_and_year(namespace, year, &one);
+            changed += &with_namespace_and_year(namespace, year, &with_no_op_setting(random, &name, &one));
         }
         for (before, after) in routing_results(&plain).into_iter().zip(routing_results(&changed)) {
             assert_eq!(before, after, "seed {seed}\n{changed}");
@@ -154,25 +158,25 @@ fn neutral_settings_change_the_route_of_no_request() {
 #[test]
 fn a_setting_that_rejects_any_client_still_keeps_guests_out() {
     let with_plugin = |spec: &str| {
-        ingress("web", "", "a.test/ one", "")
+        ingress_yaml("web", "", "a.test/ one", "")
             .replace("annotations: {", r#"annotations: {"konghq.com/plugins": p"#)
             + &format!("- {{kind: KongPlugin, {spec}}}\n")
     };
     for owner in [
-        ingress("web", "whitelist-source-range: 0.0.0.0/0", "a.test/ one", ""),
-        ingress(
+        ingress_yaml("web", "whitelist-source-range: 0.0.0.0/0", "a.test/ one", ""),
+        ingress_yaml(
             "web",
             "whitelist-source-range: '0.0.0.0/0,::/0,typo'",
             "a.test/ one",
             "",
         ),
-        ingress(
+        ingress_yaml(
             "web",
             "whitelist-source-range: '0.0.0.0/0,::/0', denylist-source-range: 10.0.0.1",
             "a.test/ one",
             "",
         ),
-        ingress(
+        ingress_yaml(
             "web",
             "limit-rps: '5', limit-whitelist: 0.0.0.0/0",
             "a.test/ one",
@@ -185,9 +189,9 @@ fn a_setting_that_rejects_any_client_still_keeps_guests_out() {
         ),
         with_plugin("name: misspelled, plugin: prometheus"),
     ] {
-        let cluster = cluster(&[
+        let cluster = nginx_cluster_with(&[
             owner.clone(),
-            in_namespace("web", 2030, &ingress("guest", "", "a.test/api one", "")),
+            with_namespace_and_year("web", 2030, &ingress_yaml("guest", "", "a.test/api one", "")),
         ]);
         assert_eq!(
             cluster.route_for(HTTP_LISTENER, "a.test/api").unwrap()["name"],

@@ -3,15 +3,15 @@
 use serde_json::{Value, json};
 use weir_config::request::path::{EscapedSlashes, normalize};
 
-use super::nginx::{HTTP_LISTENER, TLS_SPEC, events, ingress};
-use crate::tests::{Cluster, elements};
+use super::nginx::{HTTP_LISTENER, TLS_SPEC, events_text, ingress_yaml};
+use crate::tests::{Cluster, json_array_items};
 
-const ALLOWLIST: &str = "allowlist-source-range: 10.0.0.0/8";
-const USE_REGEX: &str = "use-regex: 'true'";
+const ALLOWLIST_ANNOTATION: &str = "allowlist-source-range: 10.0.0.0/8";
+const USE_REGEX_ANNOTATION: &str = "use-regex: 'true'";
 
 /// Returns a cluster whose namespaces share all hosts.
-fn cluster(objects: &[String]) -> Cluster {
-    let mut cluster = super::nginx::cluster(objects);
+fn cluster_with_objects(objects: &[String]) -> Cluster {
+    let mut cluster = super::nginx::nginx_cluster_with(objects);
     cluster.options.shared_hosts = vec!["*".to_owned()];
     cluster.reconcile();
     cluster
@@ -20,7 +20,7 @@ fn cluster(objects: &[String]) -> Cluster {
 /// Whether a request for `path` reaches the Service `two`, which is behind the protected path.
 fn is_protected(cluster: &Cluster, path: &str) -> bool {
     let path = normalize(path, EscapedSlashes::Check).unwrap();
-    let answer = cluster.send(HTTP_LISTENER, &format!("a.test{path}"));
+    let answer = cluster.simulate_request(HTTP_LISTENER, &format!("a.test{path}"));
     assert!(answer.ends_with("_8080"), "{path}: {answer}");
     answer.ends_with("two_8080")
 }
@@ -35,31 +35,31 @@ fn with_class(ingress: &str, class: &str) -> String {
 fn a_path_matches_the_decoded_request_as_in_nginx() {
     for (flag, path, protected, open) in [
         (
-            USE_REGEX,
+            USE_REGEX_ANNOTATION,
             "/@me/x",
             &["/%40me/x", "/%40ME/x", "//@me//x", "/y/%2e%2e/%40%6De/x"][..],
             &["/%2540me/x", "/%40you"][..],
         ),
         (
-            USE_REGEX,
+            USE_REGEX_ANNOTATION,
             "/v1/[a-z]+:delete$",
             &["/v1/a:delete", "/v1/a%3adelete"],
             &["/v1/a%3Bdelete"],
         ),
         (
-            USE_REGEX,
+            USE_REGEX_ANNOTATION,
             "/api/[@:]a.min",
             &["/api/%3Aa%2Bmin"],
             &["/api/%3Aa%2B%2Bmin"],
         ),
         (
-            USE_REGEX,
+            USE_REGEX_ANNOTATION,
             r"/café\x20x/.$",
             &["/caf%c3%a9%20x/%20"],
             &["/caf%C3%A9%20x/ab"],
         ),
         (
-            USE_REGEX,
+            USE_REGEX_ANNOTATION,
             "/admin|/secret",
             &["/admin", "/a/secret"],
             &["/a/admin"],
@@ -77,28 +77,43 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
             &["/a%20b", "/a%2520b", "/a%2520b/c"],
             &["/a%252520b"],
         ),
-        (USE_REGEX, "/a%20b", &["/a%20b", "/a%2520b"], &["/a%252520b"]),
         (
-            USE_REGEX,
+            USE_REGEX_ANNOTATION,
+            "/a%20b",
+            &["/a%20b", "/a%2520b"],
+            &["/a%252520b"],
+        ),
+        (
+            USE_REGEX_ANNOTATION,
             "/admin$",
             &["/admin", "/admin%0a"],
             &["/admin%0Ax", "/admin%0D"],
         ),
         (
-            USE_REGEX,
+            USE_REGEX_ANNOTATION,
             r"/x/.*\badmin\b",
             &["/x/admin", "/x/%20admin", "/x/%40admin%20"],
             &["/x/admins"],
         ),
-        (USE_REGEX, r"/\badmin\B", &["/admins"], &["/admin", "/admin%20"]),
-        (USE_REGEX, "/[a-z&&~~]+/s", &["/a/s", "/%26~/s"], &["/1/s"]),
-        (USE_REGEX, r"/a\<b", &["/a%3Cb"], &["/ab"]),
+        (
+            USE_REGEX_ANNOTATION,
+            r"/\badmin\B",
+            &["/admins"],
+            &["/admin", "/admin%20"],
+        ),
+        (
+            USE_REGEX_ANNOTATION,
+            "/[a-z&&~~]+/s",
+            &["/a/s", "/%26~/s"],
+            &["/1/s"],
+        ),
+        (USE_REGEX_ANNOTATION, r"/a\<b", &["/a%3Cb"], &["/ab"]),
     ] {
-        let cluster = cluster(&[
-            ingress("open", "", "a.test/ one", ""),
-            ingress(
+        let cluster = cluster_with_objects(&[
+            ingress_yaml("open", "", "a.test/ one", ""),
+            ingress_yaml(
                 "guarded",
-                &format!("{ALLOWLIST}, {flag}"),
+                &format!("{ALLOWLIST_ANNOTATION}, {flag}"),
                 &format!("a.test{path} two"),
                 "",
             ),
@@ -108,15 +123,15 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
                 assert_eq!(is_protected(&cluster, request), expected, "{path}: {request}");
             }
         }
-        assert_eq!(events(&cluster), "", "{path}");
+        assert_eq!(events_text(&cluster), "", "{path}");
     }
 }
 
 #[test]
 fn an_open_pattern_does_not_match_more_when_the_request_is_encoded() {
-    let cluster = cluster(&[
-        ingress("open", USE_REGEX, "a.test/users/[^@]+$ one", ""),
-        ingress("guarded", ALLOWLIST, "a.test/users two", ""),
+    let cluster = cluster_with_objects(&[
+        ingress_yaml("open", USE_REGEX_ANNOTATION, "a.test/users/[^@]+$ one", ""),
+        ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "a.test/users two", ""),
     ]);
     let answers = ["/users/a%20b", "/users/a@b", "/users/a%40b"].map(|path| is_protected(&cluster, path));
     assert_eq!(answers, [false, true, true]);
@@ -131,25 +146,30 @@ fn spellings_that_cannot_be_matched_are_rejected() {
         ("", "/@a|b".to_owned(), "/%40a%7Cb".to_owned(), "503"),
         ("", "/100%".to_owned(), "/100%25".to_owned(), "503"),
         ("", "/a".repeat(900), "/a".repeat(900), "503"),
-        (USE_REGEX, "/@me(?!x)".to_owned(), "/%40me".to_owned(), "503"),
         (
-            USE_REGEX,
+            USE_REGEX_ANNOTATION,
+            "/@me(?!x)".to_owned(),
+            "/%40me".to_owned(),
+            "503",
+        ),
+        (
+            USE_REGEX_ANNOTATION,
             format!("/{long}{long}"),
             format!("/{long}{long}"),
             "503",
         ),
     ] {
-        let cluster = cluster(&[
-            ingress("open", "", "a.test/ one", ""),
-            ingress(
+        let cluster = cluster_with_objects(&[
+            ingress_yaml("open", "", "a.test/ one", ""),
+            ingress_yaml(
                 "guarded",
-                &format!("{ALLOWLIST}, {annotations}"),
+                &format!("{ALLOWLIST_ANNOTATION}, {annotations}"),
                 &format!("a.test{path} two"),
                 "",
             ),
         ]);
         assert_eq!(
-            cluster.send(HTTP_LISTENER, &format!("a.test{request}")),
+            cluster.simulate_request(HTTP_LISTENER, &format!("a.test{request}")),
             status,
             "{path}"
         );
@@ -158,13 +178,13 @@ fn spellings_that_cannot_be_matched_are_rejected() {
 
 #[test]
 fn a_shorter_open_path_does_not_take_the_rejected_spellings() {
-    let cluster = cluster(&[
-        ingress("open", "", "a.test/@x/a:b:c one", ""),
-        ingress("guarded", ALLOWLIST, "a.test/@x/a:b:c:d two", ""),
+    let cluster = cluster_with_objects(&[
+        ingress_yaml("open", "", "a.test/@x/a:b:c one", ""),
+        ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "a.test/@x/a:b:c:d two", ""),
     ]);
     for path in ["/%40x/a:b:c:d", "/%40x/a%3Ab%3Ac:d", "/@x/a:b:c%3Ad"] {
         assert_eq!(
-            cluster.send(HTTP_LISTENER, &format!("a.test{path}")),
+            cluster.simulate_request(HTTP_LISTENER, &format!("a.test{path}")),
             "400",
             "{path}"
         );
@@ -175,45 +195,51 @@ fn a_shorter_open_path_does_not_take_the_rejected_spellings() {
 
 #[test]
 fn passing_encoded_slashes_is_reported_for_each_protected_ingress() {
-    let mut cluster = cluster(&[
-        ingress("open", "", "a.test/ one", ""),
-        ingress("guarded", ALLOWLIST, "a.test/admin two", ""),
+    let mut cluster = cluster_with_objects(&[
+        ingress_yaml("open", "", "a.test/ one", ""),
+        ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "a.test/admin two", ""),
     ]);
     cluster.options.passes_escaped_slashes = true;
-    let unenforced = crate::translate::pipeline::translate(&cluster.objects, &cluster.options).unenforced;
+    let unenforced =
+        crate::translate::pipeline::translate(&cluster.objects, &cluster.options).unenforced_objects;
     let names: Vec<_> = unenforced.iter().map(|one| &*one.name.name).collect();
     assert_eq!(names, ["guarded"]);
-    assert!(events(&cluster).starts_with("guarded: with `routing.escaped_slashes: pass`"));
+    assert!(events_text(&cluster).starts_with("guarded: with `routing.escaped_slashes: pass`"));
 }
 
 #[test]
 fn a_pattern_of_kong_that_is_too_large_for_all_spellings_is_served_as_written() {
-    let mut cluster = cluster(&[]);
+    let mut cluster = cluster_with_objects(&[]);
     cluster.options.take_over.insert("kong".to_owned());
-    cluster.put(
-        &ingress("large", ALLOWLIST, "a.test/~/u/[^/]{1,255}/x/[^/]{1,255} two", "")
-            .replace("Name: nginx", "Name: kong"),
+    cluster.upsert_objects(
+        &ingress_yaml(
+            "large",
+            ALLOWLIST_ANNOTATION,
+            "a.test/~/u/[^/]{1,255}/x/[^/]{1,255} two",
+            "",
+        )
+        .replace("Name: nginx", "Name: kong"),
     );
     cluster.reconcile();
     assert!(is_protected(&cluster, "/u/a%20b/x/c"));
-    assert!(events(&cluster).contains("they match only as written"));
+    assert!(events_text(&cluster).contains("they match only as written"));
 }
 
 #[test]
 fn overlapping_protected_paths_of_two_classes_are_reported() {
-    let cluster = cluster(&[
+    let cluster = cluster_with_objects(&[
         with_class(
-            &ingress(
+            &ingress_yaml(
                 "other",
-                &format!("{ALLOWLIST}, {USE_REGEX}"),
+                &format!("{ALLOWLIST_ANNOTATION}, {USE_REGEX_ANNOTATION}"),
                 "a.test/admin.* one",
                 "",
             ),
             "weir",
         ),
-        ingress("guarded", ALLOWLIST, "a.test/admin two", ""),
+        ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "a.test/admin two", ""),
     ]);
-    let events = events(&cluster);
+    let events = events_text(&cluster);
     assert!(
         events.starts_with("other: ") && events.contains("overlaps the protected path `/admin`"),
         "{events}"
@@ -222,25 +248,35 @@ fn overlapping_protected_paths_of_two_classes_are_reported() {
 
 #[test]
 fn every_spelling_is_redirected_to_the_trailing_slash() {
-    let cluster = cluster(&[ingress("guarded", ALLOWLIST, "a.test/@me/ two", "")]);
-    assert!(cluster.send(HTTP_LISTENER, "a.test/%40me").contains("301"));
+    let cluster = cluster_with_objects(&[ingress_yaml(
+        "guarded",
+        ALLOWLIST_ANNOTATION,
+        "a.test/@me/ two",
+        "",
+    )]);
+    assert!(
+        cluster
+            .simulate_request(HTTP_LISTENER, "a.test/%40me")
+            .contains("301")
+    );
 }
 
 #[test]
 fn a_path_that_nginx_never_matches_takes_no_requests() {
-    let cluster = cluster(&[
-        ingress("open", "", "a.test//admin one", ""),
-        ingress("guarded", ALLOWLIST, "a.test/admin two", ""),
+    let cluster = cluster_with_objects(&[
+        ingress_yaml("open", "", "a.test//admin one", ""),
+        ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "a.test/admin two", ""),
     ]);
     assert!(is_protected(&cluster, "/admin"));
-    assert!(events(&cluster).starts_with("open: path `//admin` is not served"));
+    assert!(events_text(&cluster).starts_with("open: path `//admin` is not served"));
 }
 
 #[test]
 fn a_prefix_ranks_with_its_trailing_slash_among_patterns_as_in_nginx() {
-    let cluster = cluster(&[
-        ingress("open", USE_REGEX, "a.test/(.*) one", ""),
-        ingress("guarded", ALLOWLIST, "a.test/api two", "").replace("ImplementationSpecific", "Prefix"),
+    let cluster = cluster_with_objects(&[
+        ingress_yaml("open", USE_REGEX_ANNOTATION, "a.test/(.*) one", ""),
+        ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "a.test/api two", "")
+            .replace("ImplementationSpecific", "Prefix"),
     ]);
     let answers = ["/api/users", "/API/", "/api"].map(|path| is_protected(&cluster, path));
     assert_eq!(answers, [true, true, false]);
@@ -248,11 +284,11 @@ fn a_prefix_ranks_with_its_trailing_slash_among_patterns_as_in_nginx() {
 
 #[test]
 fn a_pattern_of_another_class_or_namespace_yields_to_a_protected_path() {
-    let open = |path: &str| ingress("open", USE_REGEX, &format!("a.test{path} one"), "");
+    let open = |path: &str| ingress_yaml("open", USE_REGEX_ANNOTATION, &format!("a.test{path} one"), "");
     let guarded = |more: &str, path: &str| {
-        ingress(
+        ingress_yaml(
             "guarded",
-            &format!("{ALLOWLIST}, {more}"),
+            &format!("{ALLOWLIST_ANNOTATION}, {more}"),
             &format!("a.test{path} two"),
             "",
         )
@@ -263,19 +299,19 @@ fn a_pattern_of_another_class_or_namespace_yields_to_a_protected_path() {
         [open("/()()(.*)"), native(guarded("", "/admin"))],
         [
             open("/[a-z/]+(.*)"),
-            with_class(&guarded(USE_REGEX, "/(admin)"), "weir"),
+            with_class(&guarded(USE_REGEX_ANNOTATION, "/(admin)"), "weir"),
         ],
         [with_class(&open("/(.*)"), "weir"), guarded("", "/admin")],
         [with_class(&open("/(.*)"), "weir"), native(guarded("", "/admin"))],
         [
-            with_class(&ingress("open", "", "a.test/~/.* one", ""), "weir"),
+            with_class(&ingress_yaml("open", "", "a.test/~/.* one", ""), "weir"),
             guarded("", "/admin"),
         ],
     ] {
-        let cluster = cluster(&pair);
+        let cluster = cluster_with_objects(&pair);
         let answers = ["/admin", "/admin/users", "/shop"].map(|path| is_protected(&cluster, path));
         assert_eq!(answers, [true, true, false], "{pair:?}");
-        let events = events(&cluster);
+        let events = events_text(&cluster);
         assert!(
             events.starts_with("open: ") && events.contains("yields to the protected path"),
             "{events}"
@@ -285,21 +321,24 @@ fn a_pattern_of_another_class_or_namespace_yields_to_a_protected_path() {
 
 #[test]
 fn a_protected_path_does_not_outrank_more_specific_paths_or_hosts() {
-    let cluster = cluster(&[
-        ingress("all", USE_REGEX, "*.test/(.*) one", ""),
-        ingress("public", USE_REGEX, "*.test/admin/public/(.*) one", ""),
-        ingress("acme", "", "*.test/.well-known/acme-challenge/t one", ""),
-        with_class(&ingress("guarded", ALLOWLIST, "*.test/admin two", ""), "weir"),
+    let cluster = cluster_with_objects(&[
+        ingress_yaml("all", USE_REGEX_ANNOTATION, "*.test/(.*) one", ""),
+        ingress_yaml("public", USE_REGEX_ANNOTATION, "*.test/admin/public/(.*) one", ""),
+        ingress_yaml("acme", "", "*.test/.well-known/acme-challenge/t one", ""),
         with_class(
-            &ingress(
+            &ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "*.test/admin two", ""),
+            "weir",
+        ),
+        with_class(
+            &ingress_yaml(
                 "hidden",
-                &format!("{ALLOWLIST}, {USE_REGEX}"),
+                &format!("{ALLOWLIST_ANNOTATION}, {USE_REGEX_ANNOTATION}"),
                 "*.test/\\. two",
                 "",
             ),
             "weir",
         ),
-        ingress("exact", "", "b.test/ three", ""),
+        ingress_yaml("exact", "", "b.test/ three", ""),
     ]);
     let paths = [
         "/admin/x",
@@ -311,13 +350,16 @@ fn a_protected_path_does_not_outrank_more_specific_paths_or_hosts() {
         paths.map(|path| is_protected(&cluster, path)),
         [true, true, false, false]
     );
-    assert_eq!(cluster.send(HTTP_LISTENER, "b.test/admin"), "infra_three_8080");
+    assert_eq!(
+        cluster.simulate_request(HTTP_LISTENER, "b.test/admin"),
+        "infra_three_8080"
+    );
 }
 
 #[test]
 fn passthrough_does_not_bypass_an_access_control_of_another_class() {
-    let relay = ingress("relay", "ssl-passthrough: 'true'", "a.test/ one", "");
-    let guarded = ingress("guarded", ALLOWLIST, "a.test/admin two", "");
+    let relay = ingress_yaml("relay", "ssl-passthrough: 'true'", "a.test/ one", "");
+    let guarded = ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "a.test/admin two", "");
     let native = |ingress: &str| ingress.replace("Name: nginx", "Name: weir");
     for pair in [
         [relay.clone(), native(&guarded)],
@@ -326,45 +368,48 @@ fn passthrough_does_not_bypass_an_access_control_of_another_class() {
         [with_class(&relay, "weir"), guarded.clone()],
         [with_class(&relay, "weir"), native(&guarded)],
     ] {
-        let cluster = cluster(&pair);
-        let routes = elements(&cluster.config_document["routes"]);
+        let cluster = cluster_with_objects(&pair);
+        let routes = json_array_items(&cluster.config_document["routes"]);
         assert!(
             routes.iter().all(|route| route["tls_passthrough"].is_null()),
             "{pair:?}"
         );
-        assert!(events(&cluster).contains("is not passed through"), "{pair:?}");
+        assert!(
+            events_text(&cluster).contains("is not passed through"),
+            "{pair:?}"
+        );
     }
 }
 
 #[test]
 fn a_tls_entry_does_not_displace_the_certificate_of_another_namespace() {
-    let intruder = ingress("intruder", "", "b.test/ one", TLS_SPEC).replace(
+    let intruder = ingress_yaml("intruder", "", "b.test/ one", TLS_SPEC).replace(
         "kind: Ingress,",
         "kind: Ingress, namespace: web, created: '2020-01-01T00:00:00Z',",
     );
     let certificates = |cluster: &Cluster| -> Vec<Value> {
-        let listeners = elements(&cluster.config_document["listen"]);
+        let listeners = json_array_items(&cluster.config_document["listen"]);
         listeners
             .iter()
-            .flat_map(|one| elements(&one["tls"]["certificates"]))
+            .flat_map(|one| json_array_items(&one["tls"]["certificates"]))
             .collect()
     };
-    let mut cluster = cluster(&[ingress("owner", "", "a.test/ one", TLS_SPEC)]);
+    let mut cluster = cluster_with_objects(&[ingress_yaml("owner", "", "a.test/ one", TLS_SPEC)]);
     let own = certificates(&cluster);
     assert_eq!(own[0]["hosts"], json!(["a.test"]));
-    cluster.put(&intruder);
+    cluster.upsert_objects(&intruder);
     cluster.reconcile();
     assert_eq!(certificates(&cluster), own);
 }
 
 #[test]
 fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected_path() {
-    let mut cluster = cluster(&[
-        ingress("old", USE_REGEX, "a.test/ one", ""),
-        ingress("open", USE_REGEX, "b.test/ one", ""),
+    let mut cluster = cluster_with_objects(&[
+        ingress_yaml("old", USE_REGEX_ANNOTATION, "a.test/ one", ""),
+        ingress_yaml("open", USE_REGEX_ANNOTATION, "b.test/ one", ""),
     ]);
-    cluster.put(
-        &ingress("guarded", ALLOWLIST, "b.test/admin/a{400} two", "").replace(
+    cluster.upsert_objects(
+        &ingress_yaml("guarded", ALLOWLIST_ANNOTATION, "b.test/admin/a{400} two", "").replace(
             "kind: Ingress,",
             "kind: Ingress, created: '2028-01-01T00:00:00Z',",
         ),
@@ -373,7 +418,7 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
     // Longer paths rank first. These and the protected one are large regular expressions.
     let rule = |number| json!({"host": format!("h{number}.test"), "http": {"paths": [{"path": format!("/~/{number}/a{{400}}"), "pathType": "Prefix", "backend": backend}]}});
     let rules: Value = (0..2049).map(rule).collect();
-    cluster.put(&format!(
+    cluster.upsert_objects(&format!(
         "- {{kind: Ingress, name: new, created: '2027-01-01T00:00:00Z', spec: {{ingressClassName: weir, rules: {rules}}}}}"
     ));
     let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
@@ -398,8 +443,8 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
 
 #[test]
 fn a_request_that_matches_no_path_is_checked_before_its_404() {
-    let route =
-        cluster(&[ingress("web", ALLOWLIST, "a.test/api one", "")]).route("ingress_infra_web_0-default");
+    let route = cluster_with_objects(&[ingress_yaml("web", ALLOWLIST_ANNOTATION, "a.test/api one", "")])
+        .proxy_route_named("ingress_infra_web_0-default");
     assert!(
         route["ip_restriction"].is_object() && !route["body_bytes_max"].is_null(),
         "{route}"

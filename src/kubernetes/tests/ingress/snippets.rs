@@ -3,8 +3,8 @@
 use serde_json::json;
 use weir_config::{Pattern, Replacement};
 
-use super::nginx::{HTTP_LISTENER, TLS_SPEC, cluster, events, ingress};
-use crate::tests::{Cluster, outcome, text};
+use super::nginx::{HTTP_LISTENER, TLS_SPEC, events_text, ingress_yaml, nginx_cluster_with};
+use crate::tests::{Cluster, json_to_text, summarize_route_action};
 
 const NEXTCLOUD_SNIPPET: &str = r"server-snippet: 'server_tokens off; proxy_hide_header X-Powered-By;
     rewrite ^/.well-known/webfinger /index.php/.well-known/webfinger last;
@@ -24,14 +24,14 @@ fn request_result(cluster: &Cluster, path: &str) -> String {
         .route_for(HTTP_LISTENER, &format!("a.test{path} scheme:https"))
         .unwrap();
     if let Some(redirect) = route.get("redirect") {
-        return format!("{} {}", redirect["status"], text(&redirect["path"]));
+        return format!("{} {}", redirect["status"], json_to_text(&redirect["path"]));
     }
     let rewrite = &route["rewrite"];
     let rewritten = match rewrite["regex"]
         .as_str()
         .map(|pattern| Pattern::try_new(pattern).unwrap())
     {
-        Some(pattern) => Replacement::try_new(&text(&rewrite["replacement"]), &pattern)
+        Some(pattern) => Replacement::try_new(&json_to_text(&rewrite["replacement"]), &pattern)
             .unwrap()
             .expand(&pattern, path)
             .unwrap(),
@@ -39,9 +39,9 @@ fn request_result(cluster: &Cluster, path: &str) -> String {
     };
     let query = route["request_query"]["add"].as_object().into_iter().flatten();
     let query: Vec<_> = query
-        .map(|(name, value)| format!("?{name}={}", text(value)))
+        .map(|(name, value)| format!("?{name}={}", json_to_text(value)))
         .collect();
-    format!("{} {rewritten}{}", outcome(&route), query.concat())
+    format!("{} {rewritten}{}", summarize_route_action(&route), query.concat())
         .trim_end()
         .to_owned()
 }
@@ -49,19 +49,19 @@ fn request_result(cluster: &Cluster, path: &str) -> String {
 /// Returns an Ingress with the path `/` for the Service `one`, and `/artifactory/` for `two`.
 fn two_path_ingress(annotations: &str) -> String {
     let second = "{path: /artifactory/, pathType: ImplementationSpecific, backend: {service: {name: two, port: {number: 8080}}}}, ";
-    ingress("web", annotations, "a.test/ one", "").replace("paths: [", &format!("paths: [{second}"))
+    ingress_yaml("web", annotations, "a.test/ one", "").replace("paths: [", &format!("paths: [{second}"))
 }
 
 #[test]
 fn the_server_snippet_of_nextcloud_is_applied() {
     for more in ["", "use-regex: 'true', ssl-redirect: 'false',"] {
-        let cluster = cluster(&[ingress(
+        let cluster = nginx_cluster_with(&[ingress_yaml(
             "web",
             &format!("{more} {NEXTCLOUD_SNIPPET}"),
             "a.test/ one",
             TLS_SPEC,
         )]);
-        assert_eq!(events(&cluster), "");
+        assert_eq!(events_text(&cluster), "");
         for (path, expected) in [
             ("/login", "infra_one_8080"),
             (
@@ -80,9 +80,12 @@ fn the_server_snippet_of_nextcloud_is_applied() {
         ] {
             assert_eq!(request_result(&cluster, path), expected, "{more} {path}");
         }
-        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/data/a scheme:http"), "403");
         assert_eq!(
-            cluster.route("ingress_infra_web_0-0")["response_headers"]["remove"],
+            cluster.simulate_request(HTTP_LISTENER, "a.test/data/a scheme:http"),
+            "403"
+        );
+        assert_eq!(
+            cluster.proxy_route_named("ingress_infra_web_0-0")["response_headers"]["remove"],
             json!(["X-Powered-By"])
         );
     }
@@ -90,10 +93,10 @@ fn the_server_snippet_of_nextcloud_is_applied() {
 
 #[test]
 fn the_rewrites_of_artifactory_reach_the_backend_of_their_result_with_its_access_control() {
-    let cluster = cluster(&[two_path_ingress(&format!(
+    let cluster = nginx_cluster_with(&[two_path_ingress(&format!(
         "allowlist-source-range: 10.0.0.0/8, {ARTIFACTORY_SNIPPET}"
     ))]);
-    assert_eq!(events(&cluster), "");
+    assert_eq!(events_text(&cluster), "");
     for (path, expected) in [
         ("/v2/", "infra_one_8080"),
         (
@@ -107,12 +110,12 @@ fn the_rewrites_of_artifactory_reach_the_backend_of_their_result_with_its_access
     ] {
         assert_eq!(request_result(&cluster, path), expected, "{path}");
     }
-    assert!(cluster.route("ingress_infra_web_0-rewrite-1")["ip_restriction"].is_object());
+    assert!(cluster.proxy_route_named("ingress_infra_web_0-rewrite-1")["ip_restriction"].is_object());
 }
 
 #[test]
 fn a_rewrite_that_could_bypass_another_path_or_location_is_rejected() {
-    let guarded = ingress(
+    let guarded = ingress_yaml(
         "guarded",
         "allowlist-source-range: 10.0.0.0/8",
         "a.test/admin two",
@@ -175,9 +178,9 @@ fn a_rewrite_that_could_bypass_another_path_or_location_is_rejected() {
             "infra_one_8080",
         ),
     ] {
-        let cluster = cluster(&[ingress("web", snippet, "a.test/ one", ""), guarded.clone()]);
+        let cluster = nginx_cluster_with(&[ingress_yaml("web", snippet, "a.test/ one", ""), guarded.clone()]);
         assert_eq!(request_result(&cluster, path), expected, "{snippet}");
-        assert_eq!(events(&cluster).is_empty(), expected != "503", "{snippet}");
+        assert_eq!(events_text(&cluster).is_empty(), expected != "503", "{snippet}");
     }
 }
 
@@ -197,9 +200,9 @@ fn an_auth_snippet_may_only_set_what_weir_sends_anyway() {
              auth-signin: 'https://a.test/outpost.goauthentik.io/start?rd=$scheme://$http_host$escaped_request_uri',
              auth-response-headers: 'Set-Cookie,X-authentik-username'"
         );
-        let cluster = cluster(&[ingress("web", &annotations, "a.test/ one", "")]);
+        let cluster = nginx_cluster_with(&[ingress_yaml("web", &annotations, "a.test/ one", "")]);
         assert_eq!(
-            (&*request_result(&cluster, "/"), events(&cluster).is_empty()),
+            (&*request_result(&cluster, "/"), events_text(&cluster).is_empty()),
             (expected, expected != "503"),
             "{snippet}"
         );

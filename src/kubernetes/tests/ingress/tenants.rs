@@ -6,13 +6,13 @@ use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 use weir_config::maxima;
 
-use super::nginx::{HTTP_LISTENER, TLS_SPEC, cluster, config_map, events, ingress};
-use crate::tests::{Cluster, elements, text};
+use super::nginx::{HTTP_LISTENER, TLS_SPEC, config_map_yaml, events_text, ingress_yaml, nginx_cluster_with};
+use crate::tests::{Cluster, json_array_items, json_to_text};
 
-pub(crate) const ALLOWLIST: &str = "allowlist-source-range: 10.0.0.0/8";
+pub(crate) const ALLOWLIST_ANNOTATION: &str = "allowlist-source-range: 10.0.0.0/8";
 
 /// Moves the objects in `text` to `namespace`, and sets their creation time to `year`.
-pub(crate) fn in_namespace(namespace: &str, year: u16, text: &str) -> String {
+pub(crate) fn with_namespace_and_year(namespace: &str, year: u16, text: &str) -> String {
     text.replace(
         "- {kind:",
         &format!("- {{namespace: {namespace}, created: '{year}-01-01T00:00:00Z', kind:"),
@@ -21,17 +21,17 @@ pub(crate) fn in_namespace(namespace: &str, year: u16, text: &str) -> String {
 
 /// Returns a newer Ingress in the namespace `web`.
 fn newer_ingress(annotations: &str, url: &str) -> String {
-    in_namespace(
+    with_namespace_and_year(
         "web",
         2030,
-        &ingress("guest", annotations, &format!("{url} one"), ""),
+        &ingress_yaml("guest", annotations, &format!("{url} one"), ""),
     )
 }
 
 pub(crate) fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) -> String {
     let annotations = [
-        ALLOWLIST,
-        ALLOWLIST,
+        ALLOWLIST_ANNOTATION,
+        ALLOWLIST_ANNOTATION,
         "limit-rps: '5'",
         "use-regex: 'true'",
         "rewrite-target: /new",
@@ -76,7 +76,7 @@ pub(crate) fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) ->
     } else {
         tls
     };
-    let text = ingress(
+    let text = ingress_yaml(
         name,
         &annotations.join(", "),
         &format!("{host}{path} one"),
@@ -93,11 +93,11 @@ pub(crate) fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) ->
 }
 
 /// Returns all settings that determine how `request` is handled, and the Ingress path that handles it.
-pub(crate) fn request_settings(cluster: &Cluster, request: &str) -> Option<Value> {
+pub(crate) fn route_settings_for_request(cluster: &Cluster, request: &str) -> Option<Value> {
     let mut route = cluster.route_for(HTTP_LISTENER, request)?;
-    let name = text(&route["name"]);
-    let applies = |rule: &Value| elements(&rule["route"]).contains(&json!(name));
-    let rules: Vec<_> = elements(&cluster.config_document["rules"])
+    let name = json_to_text(&route["name"]);
+    let applies = |rule: &Value| json_array_items(&rule["route"]).contains(&json!(name));
+    let rules: Vec<_> = json_array_items(&cluster.config_document["rules"])
         .into_iter()
         .filter(applies)
         .map(|rule| rule["name"].clone())
@@ -120,7 +120,7 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
         let is_exclusive = seed % 3 == 0;
         let older = (0..3).map(|index| {
             let namespace = if index < 2 { "infra" } else { "app" };
-            in_namespace(
+            with_namespace_and_year(
                 namespace,
                 2020 + index,
                 &random_ingress(
@@ -136,7 +136,7 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
         });
         let older: Vec<_> = older.collect();
         let newer = (0..3).map(|index| {
-            in_namespace(
+            with_namespace_and_year(
                 "web",
                 2030,
                 &random_ingress(
@@ -160,11 +160,11 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
             .flat_map(|path| ["http", "https"].map(|scheme| format!("a.test{path} scheme:{scheme}")))
             .collect();
         let [before, after] = [&older.concat(), &newer].map(|objects| {
-            cluster.put(objects);
+            cluster.upsert_objects(objects);
             cluster.reconcile();
             requests
                 .iter()
-                .map(|request| request_settings(&cluster, request))
+                .map(|request| route_settings_for_request(&cluster, request))
                 .collect::<Vec<_>>()
         });
         for ((request, before), after) in requests.iter().zip(before).zip(after) {
@@ -174,13 +174,13 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
             let is_guarded = before["route"]["ip_restriction"].is_object() || before["rules"] != json!([]);
             let is_taken = after
                 .as_ref()
-                .is_some_and(|after| text(&after["route"]["name"]).starts_with("ingress_web_"));
+                .is_some_and(|after| json_to_text(&after["route"]["name"]).starts_with("ingress_web_"));
             // Below an open path, a guest may add its own. It may never change how the older route handles a request.
             if is_taken && !is_guarded && !is_exclusive {
                 added += 1;
-                let is_silent = !events(&cluster).contains("of another namespace matches too");
+                let is_silent = !events_text(&cluster).contains("of another namespace matches too");
                 // No Event is due for the requests that no Ingress of the host had a backend for.
-                let name = text(&before["route"]["name"]);
+                let name = json_to_text(&before["route"]["name"]);
                 // The default backend of a canary serves no requests.
                 let serves_rest = |one: &String| one.contains("defaultBackend") && !one.contains("/canary");
                 let has_backend = older.iter().any(serves_rest);
@@ -194,7 +194,7 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
             }
             guarded += usize::from(is_guarded);
             // Any named host precedes a default backend for all hosts.
-            if is_taken && text(&before["route"]["name"]).contains("_default") {
+            if is_taken && json_to_text(&before["route"]["name"]).contains("_default") {
                 continue;
             }
             assert_eq!(
@@ -210,14 +210,14 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
 
 #[test]
 fn an_excluded_guest_does_not_replace_the_404_or_the_root_redirect_of_a_host() {
-    let mut cluster = cluster(&[ingress("web", "app-root: /admin", "a.test/admin one", "")]);
+    let mut cluster = nginx_cluster_with(&[ingress_yaml("web", "app-root: /admin", "a.test/admin one", "")]);
     cluster.options.has_exclusive_hosts = true;
     let [before, after] = [String::new(), newer_ingress("", "a.test/")].map(|objects| {
         if !objects.is_empty() {
-            cluster.put(&objects);
+            cluster.upsert_objects(&objects);
         }
         cluster.reconcile();
-        ["a.test/", "a.test/other"].map(|request| request_settings(&cluster, request).unwrap())
+        ["a.test/", "a.test/other"].map(|request| route_settings_for_request(&cluster, request).unwrap())
     });
     assert_eq!(before[0]["route"]["redirect"]["path"], "/admin");
     assert_eq!(before, after);
@@ -227,16 +227,20 @@ fn an_excluded_guest_does_not_replace_the_404_or_the_root_redirect_of_a_host() {
 fn the_older_of_two_equal_paths_is_served_whatever_their_types() {
     let types = ["Prefix", "ImplementationSpecific"];
     for class in ["nginx", "weir"] {
-        for (namespace, annotations) in [("web", ""), ("web", ALLOWLIST), ("infra", ALLOWLIST)] {
+        for (namespace, annotations) in [
+            ("web", ""),
+            ("web", ALLOWLIST_ANNOTATION),
+            ("infra", ALLOWLIST_ANNOTATION),
+        ] {
             for (path, older, newer) in [("/", 0, 1), ("/admin", 1, 0), ("/admin", 0, 1)] {
                 let url = format!("a.test{path} one");
                 let pair = [
-                    in_namespace("infra", 2020, &ingress("old", annotations, &url, ""))
+                    with_namespace_and_year("infra", 2020, &ingress_yaml("old", annotations, &url, ""))
                         .replace(types[1], types[older]),
-                    in_namespace(namespace, 2030, &ingress("new", "", &url, ""))
+                    with_namespace_and_year(namespace, 2030, &ingress_yaml("new", "", &url, ""))
                         .replace(types[1], types[newer]),
                 ];
-                let cluster = cluster(
+                let cluster = nginx_cluster_with(
                     &pair
                         .each_ref()
                         .map(|one| one.replace("Name: nginx", &format!("Name: {class}"))),
@@ -257,20 +261,20 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
             "- {{kind: LimitPolicy, name: p, spec: {{targetRefs: [{{group: '{group}', kind: {kind}, name: {name}}}], rules: [{{windows: 5/minute}}]}}}}\n"
         )
     };
-    let global = config_map("whitelist-source-range: 10.0.0.0/8");
+    let global = config_map_yaml("whitelist-source-range: 10.0.0.0/8");
     for (own, other, theirs, is_served) in [
         ("", String::new(), "", true),
         ("use-regex: 'true'", String::new(), "", true),
         ("", String::new(), "use-regex: 'true'", true),
         ("", global.clone(), "", true),
         ("", global, "allowlist-source-range: 0.0.0.0/0", false),
-        (ALLOWLIST, String::new(), "", false),
+        (ALLOWLIST_ANNOTATION, String::new(), "", false),
         ("limit-rps: '5'", String::new(), "", false),
         ("", policy("Ingress", "networking.k8s.io", "web"), "", false),
         ("", policy("Service", "", "one"), "", false),
     ] {
-        let mut cluster = cluster(&[
-            ingress("web", own, "a.test/ one", ""),
+        let mut cluster = nginx_cluster_with(&[
+            ingress_yaml("web", own, "a.test/ one", ""),
             other.clone(),
             newer_ingress(theirs, "a.test/api"),
         ]);
@@ -280,16 +284,16 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
             "infra_one_8080"
         };
         assert_eq!(
-            cluster.send(HTTP_LISTENER, "a.test/api"),
+            cluster.simulate_request(HTTP_LISTENER, "a.test/api"),
             expected,
             "{own} {other} {theirs}"
         );
         assert_eq!(
-            events(&cluster).contains("guest: path `/api` of host `a.test` is not served"),
+            events_text(&cluster).contains("guest: path `/api` of host `a.test` is not served"),
             !is_served
         );
         let advisories = |cluster: &Cluster| {
-            events(cluster)
+            events_text(cluster)
                 .matches("gets the requests for path `/api`")
                 .count()
         };
@@ -300,11 +304,17 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
         );
         cluster.options.has_exclusive_hosts = true;
         cluster.reconcile();
-        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/api"), "infra_one_8080");
+        assert_eq!(
+            cluster.simulate_request(HTTP_LISTENER, "a.test/api"),
+            "infra_one_8080"
+        );
         assert_eq!(advisories(&cluster), 0);
         cluster.options.shared_hosts = vec!["*.test".to_owned()];
         cluster.reconcile();
-        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/api"), "web_one_8080");
+        assert_eq!(
+            cluster.simulate_request(HTTP_LISTENER, "a.test/api"),
+            "web_one_8080"
+        );
         assert_eq!(advisories(&cluster), 0);
     }
 }
@@ -312,13 +322,13 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
 #[test]
 fn a_host_below_the_wildcard_of_an_older_namespace_is_reported() {
     for (year, count) in [(2020, 2), (2040, 0)] {
-        let cluster = cluster(&[
-            in_namespace("infra", year, &ingress("all", "", "*.test/ one", "")),
+        let cluster = nginx_cluster_with(&[
+            with_namespace_and_year("infra", year, &ingress_yaml("all", "", "*.test/ one", "")),
             newer_ingress("", "a.test/"),
         ]);
-        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "web_one_8080");
+        assert_eq!(cluster.simulate_request(HTTP_LISTENER, "a.test/"), "web_one_8080");
         assert_eq!(
-            events(&cluster)
+            events_text(&cluster)
                 .matches("gets the requests for host `a.test`")
                 .count(),
             count
@@ -329,27 +339,32 @@ fn a_host_below_the_wildcard_of_an_older_namespace_is_reported() {
 #[test]
 fn a_newer_namespace_cannot_take_the_host_of_a_redirect_or_alias() {
     for annotations in ["from-to-www-redirect: 'true'", "server-alias: www.a.test"] {
-        let owner = ingress("web", annotations, "a.test/ one", "");
-        let expected = cluster(std::slice::from_ref(&owner)).send(HTTP_LISTENER, "www.a.test/api");
+        let owner = ingress_yaml("web", annotations, "a.test/ one", "");
+        let expected = nginx_cluster_with(std::slice::from_ref(&owner))
+            .simulate_request(HTTP_LISTENER, "www.a.test/api");
         for (theirs, path, is_exclusive) in [
             ("", "/", false),
             ("canary: 'true'", "/", false),
             ("", "/", true),
             ("", "/api", true),
         ] {
-            let mut cluster = cluster(&[owner.clone(), newer_ingress(theirs, &format!("www.a.test{path}"))]);
+            let mut cluster =
+                nginx_cluster_with(&[owner.clone(), newer_ingress(theirs, &format!("www.a.test{path}"))]);
             cluster.options.has_exclusive_hosts = is_exclusive;
             cluster.reconcile();
             assert_eq!(
-                cluster.send(HTTP_LISTENER, "www.a.test/api"),
+                cluster.simulate_request(HTTP_LISTENER, "www.a.test/api"),
                 expected,
                 "{annotations} {theirs} {path}"
             );
         }
-        let mut cluster = cluster(&[owner, newer_ingress("", "www.a.test/")]);
+        let mut cluster = nginx_cluster_with(&[owner, newer_ingress("", "www.a.test/")]);
         cluster.options.shared_hosts = vec!["www.a.test".to_owned()];
         cluster.reconcile();
-        assert_eq!(cluster.send(HTTP_LISTENER, "www.a.test/api"), "web_one_8080");
+        assert_eq!(
+            cluster.simulate_request(HTTP_LISTENER, "www.a.test/api"),
+            "web_one_8080"
+        );
     }
 }
 
@@ -358,7 +373,7 @@ fn regular_expressions_of_several_namespaces_keep_their_own_requests() {
     let rewrite = "rewrite-target: /$2";
     for (own, path, theirs, their_path, expected) in [
         (
-            format!("{ALLOWLIST}, {rewrite}"),
+            format!("{ALLOWLIST_ANNOTATION}, {rewrite}"),
             "/api(/|$)(.*)",
             rewrite,
             "/api-v2(/|$)(.*)",
@@ -368,20 +383,20 @@ fn regular_expressions_of_several_namespaces_keep_their_own_requests() {
         (
             rewrite.to_owned(),
             "/()(.*)",
-            ALLOWLIST,
+            ALLOWLIST_ANNOTATION,
             "/api-v2",
             ["infra", "web"],
         ),
     ] {
         let newer_ingress =
             newer_ingress(theirs, &format!("a.test{their_path}")).replace("Name: nginx", "Name: weir");
-        let cluster = cluster(&[
-            ingress("web", &own, &format!("a.test{path} one"), "")
+        let cluster = nginx_cluster_with(&[
+            ingress_yaml("web", &own, &format!("a.test{path} one"), "")
                 .replace("ImplementationSpecific", "Prefix"),
             newer_ingress,
         ]);
-        let answers =
-            ["/api/x", "/api-v2/x"].map(|path| cluster.send(HTTP_LISTENER, &format!("a.test{path}")));
+        let answers = ["/api/x", "/api-v2/x"]
+            .map(|path| cluster.simulate_request(HTTP_LISTENER, &format!("a.test{path}")));
         assert_eq!(
             answers,
             expected.map(|namespace| format!("{namespace}_one_8080")),
@@ -400,13 +415,14 @@ fn only_the_namespace_of_the_login_service_may_add_paths_below_an_authenticated_
         ("https://$host/login/check", "web_one_8080"),
         ("https://id.test/login/check", "infra_one_8080"),
     ] {
-        let cluster = cluster(&[
-            ingress("web", &format!("auth-url: '{url}'"), "a.test/ one", ""),
+        let cluster = nginx_cluster_with(&[
+            ingress_yaml("web", &format!("auth-url: '{url}'"), "a.test/ one", ""),
             newer_ingress("", "a.test/login"),
-            in_namespace("app", 2031, &ingress("other", "", "a.test/other one", "")),
+            with_namespace_and_year("app", 2031, &ingress_yaml("other", "", "a.test/other one", "")),
         ]);
         assert_eq!(
-            ["/login/start", "/other"].map(|path| cluster.send(HTTP_LISTENER, &format!("a.test{path}"))),
+            ["/login/start", "/other"]
+                .map(|path| cluster.simulate_request(HTTP_LISTENER, &format!("a.test{path}"))),
             [outpost, "infra_one_8080"],
             "{url}"
         );
@@ -415,36 +431,43 @@ fn only_the_namespace_of_the_login_service_may_add_paths_below_an_authenticated_
 
 #[test]
 fn a_guest_cannot_answer_the_authentication_requests_of_an_older_ingress() {
-    let cluster = cluster(&[
-        ingress("web", "auth-url: 'https://id.test/check'", "a.test/ one", ""),
-        ingress("login", "", "id.test/ two", ""),
+    let cluster = nginx_cluster_with(&[
+        ingress_yaml("web", "auth-url: 'https://id.test/check'", "a.test/ one", ""),
+        ingress_yaml("login", "", "id.test/ two", ""),
         newer_ingress("", "id.test/check"),
     ]);
-    assert_eq!(cluster.send(HTTP_LISTENER, "id.test/check"), "infra_two_8080");
+    assert_eq!(
+        cluster.simulate_request(HTTP_LISTENER, "id.test/check"),
+        "infra_two_8080"
+    );
 }
 
 #[test]
 fn a_guest_cannot_change_the_protocol_of_another_namespaces_upstream() {
-    let cluster = cluster(&[
-        ingress("web", "", "a.test/ one", ""),
+    let cluster = nginx_cluster_with(&[
+        ingress_yaml("web", "", "a.test/ one", ""),
         newer_ingress("auth-url: 'https://one.infra.svc:8080/'", "b.test/"),
     ]);
-    assert!(cluster.upstream_of(&cluster.route("ingress_infra_web_0-0"))["tls"].is_null());
+    assert!(cluster.upstream_of(&cluster.proxy_route_named("ingress_infra_web_0-0"))["tls"].is_null());
 }
 
 #[test]
 fn a_guest_cannot_replace_the_default_certificate_of_an_older_host() {
-    let mut cluster = cluster(&[
-        ingress("web", "", "a.test/ one", "tls: [{hosts: [a.test]}],"),
-        in_namespace("web", 2030, &ingress("guest", "", "a.test/api one", TLS_SPEC)),
+    let mut cluster = nginx_cluster_with(&[
+        ingress_yaml("web", "", "a.test/ one", "tls: [{hosts: [a.test]}],"),
+        with_namespace_and_year(
+            "web",
+            2030,
+            &ingress_yaml("guest", "", "a.test/api one", TLS_SPEC),
+        ),
     ]);
     cluster.options.default_certificate = Some(crate::resources::Name::new("infra", "cert"));
     cluster.reconcile();
-    let listeners = elements(&cluster.config_document["listen"]);
+    let listeners = json_array_items(&cluster.config_document["listen"]);
     assert_eq!(
         listeners
             .iter()
-            .flat_map(|one| elements(&one["tls"]["certificates"]))
+            .flat_map(|one| json_array_items(&one["tls"]["certificates"]))
             .count(),
         1
     );
@@ -458,10 +481,11 @@ fn exclusive_hosts_also_hold_for_the_routes_of_a_gateway() {
     };
     let mut cluster = Cluster::new(
         &(route("old", "a.test, '*.b.test'", "/")
-            + &in_namespace("web", 2030, &route("new", "a.test, x.b.test, c.test", "/api"))),
+            + &with_namespace_and_year("web", 2030, &route("new", "a.test, x.b.test, c.test", "/api"))),
     );
     let answers = |cluster: &Cluster| {
-        ["a.test", "x.b.test", "c.test"].map(|host| cluster.send("infra_all_80", &format!("{host}/api")))
+        ["a.test", "x.b.test", "c.test"]
+            .map(|host| cluster.simulate_request("infra_all_80", &format!("{host}/api")))
     };
     assert_eq!(answers(&cluster), ["web_one_8080"; 3]);
     cluster.options.has_exclusive_hosts = true;
@@ -471,7 +495,7 @@ fn exclusive_hosts_also_hold_for_the_routes_of_a_gateway() {
         ["infra_one_8080", "infra_one_8080", "web_one_8080"]
     );
     assert_eq!(
-        events(&cluster)
+        events_text(&cluster)
             .matches("reserves it for namespace `infra`")
             .count(),
         2
@@ -505,7 +529,7 @@ fn a_gateway_overrides_the_operators_annotations_only_where_that_is_allowed() {
             ]),
             expected
         );
-        assert!(events(&cluster).contains("in `infrastructure` is ignored"));
+        assert!(events_text(&cluster).contains("in `infrastructure` is ignored"));
     }
 }
 
@@ -517,13 +541,17 @@ fn an_excess_of_rules_affects_only_the_newest() {
             "- {{kind: LimitPolicy, name: {name}, spec: {{targetRefs: [{{kind: Service, name: one}}], rules: [{rules}]}}}}\n"
         )
     };
-    let mut cluster = cluster(&[
-        ingress("web", "limit-rps: '5'", "a.test/ one", ""),
-        in_namespace("app", 2030, &ingress("web", "", "b.test/ one", "")),
+    let mut cluster = nginx_cluster_with(&[
+        ingress_yaml("web", "limit-rps: '5'", "a.test/ one", ""),
+        with_namespace_and_year("app", 2030, &ingress_yaml("web", "", "b.test/ one", "")),
     ]);
-    cluster.put(&limited("old", 1));
-    for number in 0..maxima::RULES / 16 {
-        cluster.put(&in_namespace("app", 2030, &limited(&format!("p{number}"), 16)));
+    cluster.upsert_objects(&limited("old", 1));
+    for number in 0..maxima::RULES_MAX / 16 {
+        cluster.upsert_objects(&with_namespace_and_year(
+            "app",
+            2030,
+            &limited(&format!("p{number}"), 16),
+        ));
     }
     let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
     let rules = answer.configuration.unwrap().limits.rules;
@@ -532,11 +560,11 @@ fn an_excess_of_rules_affects_only_the_newest() {
             rules.len(),
             rules.iter().filter(|rule| rule.name.contains("infra_")).count()
         ),
-        (maxima::RULES, 2)
+        (maxima::RULES_MAX, 2)
     );
     assert_eq!(
         answer
-            .unenforced
+            .unenforced_objects
             .iter()
             .map(|one| &*one.name.namespace)
             .collect::<Vec<_>>(),
@@ -546,12 +574,12 @@ fn an_excess_of_rules_affects_only_the_newest() {
 
 #[test]
 fn an_excess_of_listeners_leaves_the_ingresses_their_ports() {
-    let mut cluster = cluster(&[ingress("web", "", "a.test/ one", TLS_SPEC)]);
+    let mut cluster = nginx_cluster_with(&[ingress_yaml("web", "", "a.test/ one", TLS_SPEC)]);
     let listeners: Value = (1..=64)
         .map(|port| json!({"name": format!("p{port}"), "port": port, "protocol": "HTTP"}))
         .collect();
     for number in 0..16 {
-        cluster.put(&in_namespace("web", 2030, &format!("- {{kind: Gateway, name: g{number}, spec: {{gatewayClassName: weir, listeners: {listeners}}}}}")));
+        cluster.upsert_objects(&with_namespace_and_year("web", 2030, &format!("- {{kind: Gateway, name: g{number}, spec: {{gatewayClassName: weir, listeners: {listeners}}}}}")));
     }
     let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
     let listen = answer.configuration.unwrap().listen;
@@ -590,20 +618,20 @@ fn a_route_or_consumer_of_another_namespace_does_not_switch_off_a_consumers_limi
 - {kind: KongConsumerGroup, name: staff, annotations: {konghq.com/plugins: team}}"),
     );
     let rules = |cluster: &Cluster| -> Vec<_> {
-        let rules = elements(&cluster.config_document["rules"]).into_iter();
-        let own = rules.filter(|rule| elements(&rule["route"]).contains(&json!("http_infra_a_0")));
-        own.map(|rule| text(&rule["name"]))
+        let rules = json_array_items(&cluster.config_document["rules"]).into_iter();
+        let own = rules.filter(|rule| json_array_items(&rule["route"]).contains(&json!("http_infra_a_0")));
+        own.map(|rule| json_to_text(&rule["name"]))
             .filter(|name| !name.ends_with("bob"))
             .collect()
     };
     let before = rules(&cluster);
     assert_eq!(before.len(), 2, "{before:?}");
-    cluster.put(&in_namespace(
+    cluster.upsert_objects(&with_namespace_and_year(
         "web",
         2030,
         &route("free").replace("rules:", "hostnames: [b.test], rules:"),
     ));
-    cluster.put(&in_namespace(
+    cluster.upsert_objects(&with_namespace_and_year(
         "app",
         2030,
         "- {kind: KongConsumer, name: bob, username: bob, annotations: {konghq.com/plugins: team}}",
@@ -617,10 +645,10 @@ fn a_route_or_consumer_of_another_namespace_does_not_switch_off_a_consumers_limi
 #[test]
 fn a_guest_may_take_the_requests_that_no_older_path_matches() {
     let fallback = "defaultBackend: {service: {name: two, port: {number: 8080}}},";
-    let guest_fallback = in_namespace(
+    let guest_fallback = with_namespace_and_year(
         "web",
         2030,
-        &ingress("guest", "", "a.test/b one", &fallback.replace("two", "one")),
+        &ingress_yaml("guest", "", "a.test/b one", &fallback.replace("two", "one")),
     );
     for (more, newer_ingress, expected) in [
         (
@@ -634,14 +662,17 @@ fn a_guest_may_take_the_requests_that_no_older_path_matches() {
         (fallback, newer_ingress("", "a.test/"), "web_one_8080"),
         (fallback, guest_fallback, "infra_two_8080"),
     ] {
-        let cluster = cluster(&[ingress("web", "", "a.test/api one", more), newer_ingress.clone()]);
+        let cluster = nginx_cluster_with(&[
+            ingress_yaml("web", "", "a.test/api one", more),
+            newer_ingress.clone(),
+        ]);
         assert_eq!(
-            cluster.send(HTTP_LISTENER, "a.test/x scheme:http"),
+            cluster.simulate_request(HTTP_LISTENER, "a.test/x scheme:http"),
             expected,
             "{more} {newer_ingress}"
         );
         assert_eq!(
-            cluster.send(HTTP_LISTENER, "a.test/api scheme:https"),
+            cluster.simulate_request(HTTP_LISTENER, "a.test/api scheme:https"),
             "infra_one_8080"
         );
     }

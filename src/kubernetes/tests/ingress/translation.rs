@@ -4,29 +4,29 @@ use serde_json::Value;
 
 use crate::options::Options;
 use crate::resources::{Kind, Name};
-use crate::tests::{Cluster, assert_valid_config, elements, text};
+use crate::tests::{Cluster, assert_valid_config, json_array_items, json_to_text};
 
 /// The names of the HTTP and HTTPS listeners that all Ingresses share.
 const HTTP_LISTENER: &str = "weir_ingress__80";
 const HTTPS_LISTENER: &str = "weir_ingress__443";
 
-const INGRESS_CLASS: &str =
+const INGRESS_CLASS_YAML: &str =
     "- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}";
 
-fn ingress(class: &str, annotations: &str, spec: &str) -> String {
+fn ingress_yaml(class: &str, annotations: &str, spec: &str) -> String {
     format!(
         "- {{kind: Ingress, namespace: infra, name: web, annotations: {{{annotations}}}, spec: {{ingressClassName: {class}, {spec}}}}}\n"
     )
 }
 
-fn path(path: &str, r#type: &str) -> String {
+fn ingress_path_yaml(path: &str, r#type: &str) -> String {
     format!(
         "rules: [{{host: a.test, http: {{paths: [{{path: '{path}', pathType: {type}, backend: {{service: {{name: one, port: {{number: 8080}}}}}}}}]}}}}]"
     )
 }
 
 /// Returns a cluster that takes over the Ingresses of the controllers in `others`.
-fn cluster(others: &str, objects: &str) -> Cluster {
+fn cluster_replacing_controllers(others: &str, objects: &str) -> Cluster {
     let mut cluster = Cluster::new("");
     cluster.options = Options {
         take_over: others
@@ -36,18 +36,18 @@ fn cluster(others: &str, objects: &str) -> Cluster {
             .collect(),
         ..cluster.options
     };
-    cluster.put(INGRESS_CLASS);
-    cluster.put(objects);
+    cluster.upsert_objects(INGRESS_CLASS_YAML);
+    cluster.upsert_objects(objects);
     cluster.reconcile();
     assert_valid_config(&cluster, objects);
     cluster
 }
 
-fn routes(cluster: &Cluster) -> Vec<Value> {
-    let routes = elements(&cluster.config_document["routes"]);
+fn generated_routes(cluster: &Cluster) -> Vec<Value> {
+    let routes = json_array_items(&cluster.config_document["routes"]);
     routes
         .into_iter()
-        .filter(|route| text(&route["name"]).starts_with("ingress_infra_web"))
+        .filter(|route| json_to_text(&route["name"]).starts_with("ingress_infra_web"))
         .collect()
 }
 
@@ -69,32 +69,38 @@ fn paths_are_matched_as_their_types_say_and_the_ingress_has_an_address() {
         ("ImplementationSpecific", "/a", &["/a", "/ab"], &["/b"]),
         ("Prefix", "/", &["/", "/a/b"], &[]),
     ] {
-        let cluster = cluster("", &ingress("weir", "", &path(written, r#type)));
+        let cluster =
+            cluster_replacing_controllers("", &ingress_yaml("weir", "", &ingress_path_yaml(written, r#type)));
         for path in taken {
             assert_eq!(
-                cluster.send(HTTP_LISTENER, &format!("a.test{path}")),
+                cluster.simulate_request(HTTP_LISTENER, &format!("a.test{path}")),
                 "infra_one_8080",
                 "{written} {path}"
             );
-            assert_eq!(cluster.send(HTTP_LISTENER, &format!("b.test{path}")), "404");
+            assert_eq!(
+                cluster.simulate_request(HTTP_LISTENER, &format!("b.test{path}")),
+                "404"
+            );
         }
         for path in others {
             assert_eq!(
-                cluster.send(HTTP_LISTENER, &format!("a.test{path}")),
+                cluster.simulate_request(HTTP_LISTENER, &format!("a.test{path}")),
                 "404",
                 "{written} {path}"
             );
         }
         let address = &cluster.object("Ingress infra/web")["status"]["loadBalancer"]["ingress"][0]["ip"];
-        assert!(text(address).starts_with("198.51.100."), "{address}");
+        assert!(json_to_text(address).starts_with("198.51.100."), "{address}");
     }
 }
 
 #[test]
 fn an_ingress_is_weirs_by_its_class_or_if_weir_has_the_default_or_took_over_from_its_controller() {
     let is_served = |others: &str, class: &str, classes: &str| {
-        let one = ingress(class, "", &path("/", "Prefix")).replace("ingressClassName: none, ", "");
-        cluster(others, &(one + classes)).send(HTTP_LISTENER, "a.test/") != "404"
+        let one = ingress_yaml(class, "", &ingress_path_yaml("/", "Prefix"))
+            .replace("ingressClassName: none, ", "");
+        cluster_replacing_controllers(others, &(one + classes)).simulate_request(HTTP_LISTENER, "a.test/")
+            != "404"
     };
     let class = |name: &str, controller: &str, default: &str| {
         format!(
@@ -138,8 +144,11 @@ fn ingress_nginx_annotations_keep_their_effect() {
             "nginx.ingress.kubernetes.io/{}",
             annotation.replace(", ", ", nginx.ingress.kubernetes.io/")
         );
-        let cluster = cluster("nginx", &ingress("nginx", &annotation, &path(written, r#type)));
-        (cluster.route("ingress_infra_web_0-0"), cluster)
+        let cluster = cluster_replacing_controllers(
+            "nginx",
+            &ingress_yaml("nginx", &annotation, &ingress_path_yaml(written, r#type)),
+        );
+        (cluster.proxy_route_named("ingress_infra_web_0-0"), cluster)
     };
     for (annotation, path, key, expected) in [
         (
@@ -181,7 +190,7 @@ fn ingress_nginx_annotations_keep_their_effect() {
         ("limit-connections: '5'", "/", "/upstream", "infra_one_8080"),
     ] {
         let (route, cluster) = of(annotation, path, "ImplementationSpecific");
-        let found = route.pointer(key).map(text).unwrap_or_default();
+        let found = route.pointer(key).map(json_to_text).unwrap_or_default();
         assert_eq!(found, expected, "{annotation}: {route}");
         let tells = ["auth", "snippet", "connections"]
             .iter()
@@ -194,20 +203,20 @@ fn ingress_nginx_annotations_keep_their_effect() {
         );
     }
     let (_, cluster) = of("limit-rps: '10', limit-whitelist: 10.0.0.0/8", "/", "Prefix");
-    let rules = elements(&cluster.config_document["rules"]);
+    let rules = json_array_items(&cluster.config_document["rules"]);
     assert_eq!(rules.len(), 1);
     assert_eq!(
-        ["rate", "burst"].map(|key| text(&rules[0][key])),
+        ["rate", "burst"].map(|key| json_to_text(&rules[0][key])),
         ["10/second", "51"]
     );
-    assert_eq!(elements(&rules[0]["route"]), ["ingress_infra_web_0-0"]);
-    assert_eq!(text(&rules[0]["name"]), "ingress_infra_web_rps");
+    assert_eq!(json_array_items(&rules[0]["route"]), ["ingress_infra_web_0-0"]);
+    assert_eq!(json_to_text(&rules[0]["name"]), "ingress_infra_web_rps");
     // An invalid exemption does not lift the limit.
     let (route, cluster) = of("limit-rps: '10', limit-whitelist: nobody", "/", "Prefix");
     assert_eq!(route["upstream"], "infra_one_8080");
     assert_eq!(
         (
-            elements(&cluster.config_document["rules"]).len(),
+            json_array_items(&cluster.config_document["rules"]).len(),
             events(&cluster).len()
         ),
         (1, 2)
@@ -218,7 +227,7 @@ fn ingress_nginx_annotations_keep_their_effect() {
 fn clients_are_sent_to_https_where_there_is_a_certificate_unless_the_ingress_says_otherwise() {
     let tls = format!(
         "tls: [{{hosts: [a.test], secretName: cert}}], {}",
-        path("/", "Prefix")
+        ingress_path_yaml("/", "Prefix")
     );
     for (others, class, annotations, redirects) in [
         ("", "weir", "", true),
@@ -237,28 +246,31 @@ fn clients_are_sent_to_https_where_there_is_a_certificate_unless_the_ingress_say
             true,
         ),
     ] {
-        let cluster = cluster(others, &ingress(class, annotations, &tls));
-        let routes = routes(&cluster);
+        let cluster = cluster_replacing_controllers(others, &ingress_yaml(class, annotations, &tls));
+        let routes = generated_routes(&cluster);
         let redirect = routes.iter().find(|route| route.get("redirect").is_some());
         assert_eq!(redirect.is_some(), redirects, "{class} {annotations}");
         if let Some(redirect) = redirect {
-            assert_eq!(elements(&redirect["matches"])[0]["scheme"], "http");
+            assert_eq!(json_array_items(&redirect["matches"])[0]["scheme"], "http");
         }
-        let listeners = elements(&cluster.config_document["listen"]);
+        let listeners = json_array_items(&cluster.config_document["listen"]);
         let secure = listeners
             .iter()
-            .find(|listener| text(&listener["name"]) == HTTPS_LISTENER)
+            .find(|listener| json_to_text(&listener["name"]) == HTTPS_LISTENER)
             .unwrap();
-        assert_eq!(text(&secure["tls"]["certificates"][0]["hosts"][0]), "a.test");
+        assert_eq!(
+            json_to_text(&secure["tls"]["certificates"][0]["hosts"][0]),
+            "a.test"
+        );
     }
     // Whoever proves to have a host has no certificate for it yet.
     let solver = format!(
         "tls: [{{hosts: [a.test], secretName: cert}}], {}",
-        path("/.well-known/acme-challenge/x", "Exact")
+        ingress_path_yaml("/.well-known/acme-challenge/x", "Exact")
     );
-    let cluster = cluster("nginx", &ingress("nginx", "", &solver));
+    let cluster = cluster_replacing_controllers("nginx", &ingress_yaml("nginx", "", &solver));
     assert!(
-        routes(&cluster)
+        generated_routes(&cluster)
             .iter()
             .all(|route| route.get("redirect").is_none() || route["matches"][0]["path_prefix"] == "/")
     );
@@ -267,11 +279,15 @@ fn clients_are_sent_to_https_where_there_is_a_certificate_unless_the_ingress_say
 #[test]
 fn kong_annotations_keep_their_effect() {
     let of = |annotations: &str, written: &str| {
-        let cluster = cluster(
+        let cluster = cluster_replacing_controllers(
             "kong",
-            &ingress("kong", annotations, &path(written, "ImplementationSpecific")),
+            &ingress_yaml(
+                "kong",
+                annotations,
+                &ingress_path_yaml(written, "ImplementationSpecific"),
+            ),
         );
-        routes(&cluster).last().cloned().unwrap_or_default()
+        generated_routes(&cluster).last().cloned().unwrap_or_default()
     };
     assert_eq!(of("konghq.com/strip-path: 'true'", "/a")["strip_prefix"], true);
     assert_eq!(
@@ -287,11 +303,11 @@ fn kong_annotations_keep_their_effect() {
         false
     );
     assert_eq!(
-        elements(&of("konghq.com/methods: 'GET, POST'", "/a")["matches"]).len(),
+        json_array_items(&of("konghq.com/methods: 'GET, POST'", "/a")["matches"]).len(),
         2
     );
     assert_eq!(
-        elements(&of("konghq.com/host-aliases: b.test", "/a")["hosts"]),
+        json_array_items(&of("konghq.com/host-aliases: b.test", "/a")["hosts"]),
         ["a.test", "b.test"]
     );
 }
@@ -299,11 +315,17 @@ fn kong_annotations_keep_their_effect() {
 #[test]
 fn a_limit_may_be_attached_to_an_ingress_and_one_without_a_service_answers_503() {
     let policy = "- {kind: LimitPolicy, name: p, spec: {targetRefs: [{group: networking.k8s.io, kind: Ingress, name: web}], rules: [{windows: 5/minute}]}}\n";
-    let mut cluster = cluster("", &(ingress("weir", "", &path("/", "Prefix")) + policy));
-    assert_eq!(cluster.conditions("LimitPolicy p"), "web: Accepted Enforced");
+    let mut cluster = cluster_replacing_controllers(
+        "",
+        &(ingress_yaml("weir", "", &ingress_path_yaml("/", "Prefix")) + policy),
+    );
+    assert_eq!(
+        cluster.summarize_conditions_of("LimitPolicy p"),
+        "web: Accepted Enforced"
+    );
     cluster.objects.remove(Kind::Service, &Name::new("infra", "one"));
     cluster.reconcile();
-    assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503");
+    assert_eq!(cluster.simulate_request(HTTP_LISTENER, "a.test/"), "503");
     assert_eq!(
         events(&cluster),
         ["Ingress infra/web: Service `infra/one` not found"]

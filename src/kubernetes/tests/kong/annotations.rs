@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::tests::{Cluster, elements};
+use crate::tests::{Cluster, json_array_items};
 
 /// Returns a cluster with an `HTTPRoute` and an Ingress for `/api`. Both have the `route` annotations, and forward to a Service
 /// with the `service` annotations.
-fn cluster(route: &str, service: &str) -> Cluster {
+fn cluster_with_annotations(route: &str, service: &str) -> Cluster {
     let prefixed = |text: &str| {
         let entries = text.split("; ").filter(|entry| !entry.is_empty());
         entries
@@ -26,8 +26,8 @@ fn cluster(route: &str, service: &str) -> Cluster {
     ))
 }
 
-fn both_routes(cluster: &Cluster) -> [Value; 2] {
-    ["http_infra_a_0", "ingress_infra_a_0-0"].map(|name| cluster.route(name))
+fn gateway_and_ingress_routes(cluster: &Cluster) -> [Value; 2] {
+    ["http_infra_a_0", "ingress_infra_a_0-0"].map(|name| cluster.proxy_route_named(name))
 }
 
 #[test]
@@ -52,10 +52,18 @@ fn annotations_that_narrow_a_match_are_never_dropped() {
         ("snis: a.test", "a.test/api", "b.test/api"),
         ("host-aliases: a.test", "a.test/api", "b.test/api"),
     ] {
-        let cluster = cluster(annotations, "");
+        let cluster = cluster_with_annotations(annotations, "");
         for listener in ["infra_same_80", "weir_ingress__80"] {
-            assert_eq!(cluster.send(listener, unmatched), "404", "{annotations}");
-            assert_eq!(cluster.send(listener, matched), "infra_api_80", "{annotations}");
+            assert_eq!(
+                cluster.simulate_request(listener, unmatched),
+                "404",
+                "{annotations}"
+            );
+            assert_eq!(
+                cluster.simulate_request(listener, matched),
+                "infra_api_80",
+                "{annotations}"
+            );
         }
     }
 }
@@ -74,17 +82,21 @@ fn an_unusable_match_annotation_closes_the_rule_instead_of_exposing_another_rout
         "snis: 'not a name'",
         "host-aliases: 'not a name'",
     ] {
-        let mut cluster = cluster(annotation, "");
-        cluster.put(
+        let mut cluster = cluster_with_annotations(annotation, "");
+        cluster.upsert_objects(
             "
 - {kind: HTTPRoute, name: open, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: Ingress, name: open, spec: {ingressClassName: weir, defaultBackend: {service: {name: one, port: {number: 8080}}}}}",
         );
         cluster.reconcile();
         for listener in ["infra_same_80", "weir_ingress__80"] {
-            assert_eq!(cluster.send(listener, "a.test/api"), "503", "{annotation}");
             assert_eq!(
-                cluster.send(listener, "a.test/"),
+                cluster.simulate_request(listener, "a.test/api"),
+                "503",
+                "{annotation}"
+            );
+            assert_eq!(
+                cluster.simulate_request(listener, "a.test/"),
                 "infra_one_8080",
                 "{annotation}"
             );
@@ -128,7 +140,7 @@ fn annotations_are_intersected_with_the_conditions_of_a_rule() {
         {{matches: [{{path: {{value: /other}}}}], backendRefs: [{{name: one, port: 8080}}]}}]}}}}"
         ));
         assert_eq!(
-            cluster.send("infra_same_80", request),
+            cluster.simulate_request("infra_same_80", request),
             expected,
             "{annotation}: {request}"
         );
@@ -147,17 +159,17 @@ fn an_https_only_route_rejects_or_redirects_plain_http() {
             308,
         ),
     ] {
-        let cluster = cluster(annotations, "");
+        let cluster = cluster_with_annotations(annotations, "");
         for name in ["http_infra_a_0_https", "ingress_infra_a_0-0-https"] {
-            let route = cluster.route(name);
+            let route = cluster.proxy_route_named(name);
             assert_eq!(
                 (route.pointer(pointer), &route["matches"][0]["scheme"]),
                 (Some(&json!(status)), &json!("http"))
             );
         }
     }
-    let both = cluster("protocols: 'http,https'; https-redirect-status-code: '308'", "");
-    assert_eq!(elements(&both.config_document["routes"]).len(), 2);
+    let both = cluster_with_annotations("protocols: 'http,https'; https-redirect-status-code: '308'", "");
+    assert_eq!(json_array_items(&both.config_document["routes"]).len(), 2);
 }
 
 #[test]
@@ -172,9 +184,9 @@ fn a_service_specifies_its_path_and_host_header() {
         ),
         ("", "host-header: inner.test", Value::Null),
     ] {
-        let cluster = cluster(route, service);
+        let cluster = cluster_with_annotations(route, service);
         assert_eq!(
-            both_routes(&cluster).map(|route| route["rewrite"].clone()),
+            gateway_and_ingress_routes(&cluster).map(|route| route["rewrite"].clone()),
             [expected.clone(), expected]
         );
         assert_eq!(cluster.events(), [""; 0]);
@@ -204,7 +216,7 @@ fn a_service_specifies_its_protocol_timeouts_and_retries() {
         ("retries: '0'", "/retries/tries", Some(json!(1))),
         ("protocol: https; client-cert: cert", "/tls/key", None),
     ] {
-        let cluster = cluster("", service);
+        let cluster = cluster_with_annotations("", service);
         let found = cluster.config_document["upstreams"][0]
             .pointer(pointer)
             .expect(service);
@@ -224,7 +236,8 @@ fn a_service_that_cannot_be_called_as_specified_is_not_called() {
         "protocol: https; tls-verify: 'true'; ca-certificates-secrets: cert",
         "protocol: https; tls-verify: 'true'; ca-certificates-configmaps: gone",
     ] {
-        let statuses = both_routes(&cluster("", service)).map(|route| route["respond"]["status"].clone());
+        let statuses = gateway_and_ingress_routes(&cluster_with_annotations("", service))
+            .map(|route| route["respond"]["status"].clone());
         assert_eq!(statuses, [500, 503], "{service}");
     }
 }
@@ -239,7 +252,11 @@ fn an_annotation_without_effect_produces_an_event() {
         "protocols: http",
         "newer: a",
     ] {
-        assert_eq!(cluster(annotation, "").events().len(), 2, "{annotation}");
+        assert_eq!(
+            cluster_with_annotations(annotation, "").events().len(),
+            2,
+            "{annotation}"
+        );
     }
     for annotation in [
         "upstream-policy: a",
@@ -248,7 +265,7 @@ fn an_annotation_without_effect_produces_an_event() {
         "retries: '99'",
         "path: a",
     ] {
-        let events = cluster("", annotation).events();
+        let events = cluster_with_annotations("", annotation).events();
         assert!(
             matches!(&events[..], [event] if event.starts_with("Service infra/api")),
             "{events:?}"
@@ -275,6 +292,9 @@ fn an_extension_ref_attaches_a_plugin_to_one_rule() {
         cluster.config_document["rules"][0]["route"],
         json!(["http_infra_a_limited"])
     );
-    assert_eq!(cluster.send("infra_same_80", "a.test/closed"), "503");
-    assert_eq!(cluster.send("infra_same_80", "a.test/"), "infra_one_8080");
+    assert_eq!(cluster.simulate_request("infra_same_80", "a.test/closed"), "503");
+    assert_eq!(
+        cluster.simulate_request("infra_same_80", "a.test/"),
+        "infra_one_8080"
+    );
 }

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::tests::{Cluster, assert_valid_config, elements};
+use crate::tests::{Cluster, assert_valid_config, json_array_items};
 
 /// Returns a route in `namespace` that references the plugin `p`.
-fn route(namespace: &str) -> String {
+fn route_with_plugin_yaml(namespace: &str) -> String {
     format!(
         "
 - {{kind: HTTPRoute, namespace: {namespace}, name: a, annotations: {{konghq.com/plugins: p}},
@@ -14,7 +14,7 @@ fn route(namespace: &str) -> String {
 }
 
 /// Returns the cluster plugin `p`, and a consumer or group in the namespace `app` that references it.
-fn referenced_plugin(plugin: &str, kind: &str) -> String {
+fn plugin_and_referrer_yaml(plugin: &str, kind: &str) -> String {
     format!(
         "
 - {{kind: KongClusterPlugin, namespace: '', name: p, plugin: {plugin}}}
@@ -23,12 +23,16 @@ fn referenced_plugin(plugin: &str, kind: &str) -> String {
 }
 
 const CONSUMER_KINDS: [&str; 2] = ["KongConsumer", "KongConsumerGroup"];
-const ALLOWLIST: &str = "ip-restriction, config: {allow: [10.0.0.0/8]}";
+const IP_ALLOWLIST_PLUGIN: &str = "ip-restriction, config: {allow: [10.0.0.0/8]}";
 
 #[test]
 fn an_access_plugin_stays_on_its_routes_for_all_clients() {
     for (plugin, pointer, expected) in [
-        (ALLOWLIST, "/ip_restriction/allow", json!(["10.0.0.0/8"])),
+        (
+            IP_ALLOWLIST_PLUGIN,
+            "/ip_restriction/allow",
+            json!(["10.0.0.0/8"]),
+        ),
         ("oidc", "/respond/status", json!(503)),
         (
             "request-termination, config: {status_code: 403}",
@@ -37,9 +41,17 @@ fn an_access_plugin_stays_on_its_routes_for_all_clients() {
         ),
     ] {
         for kind in CONSUMER_KINDS {
-            let cluster = Cluster::new(&(route("app") + &route("web") + &referenced_plugin(plugin, kind)));
+            let cluster = Cluster::new(
+                &(route_with_plugin_yaml("app")
+                    + &route_with_plugin_yaml("web")
+                    + &plugin_and_referrer_yaml(plugin, kind)),
+            );
             for name in ["http_app_a_0", "http_web_a_0"] {
-                assert_eq!(cluster.route(name).pointer(pointer), Some(&expected), "{plugin}");
+                assert_eq!(
+                    cluster.proxy_route_named(name).pointer(pointer),
+                    Some(&expected),
+                    "{plugin}"
+                );
             }
             assert!(
                 cluster.unenforced().contains(&format!("{kind} app/u")),
@@ -51,7 +63,7 @@ fn an_access_plugin_stays_on_its_routes_for_all_clients() {
 
 #[test]
 fn a_consumer_with_an_access_plugin_of_its_own_is_left_out() {
-    let cluster = Cluster::new(&referenced_plugin(ALLOWLIST, "KongConsumer"));
+    let cluster = Cluster::new(&plugin_and_referrer_yaml(IP_ALLOWLIST_PLUGIN, "KongConsumer"));
     assert_eq!(cluster.config_document["consumers"], Value::Null);
 }
 
@@ -60,9 +72,10 @@ fn a_limit_is_scoped_only_on_routes_in_the_namespace_of_the_consumer() {
     let auth = "
 - {kind: KongClusterPlugin, namespace: '', name: key, labels: {global: 'true'}, plugin: key-auth}";
     for kind in CONSUMER_KINDS {
-        let limit = referenced_plugin("rate-limiting, config: {minute: 5}", kind);
-        let cluster = Cluster::new(&(route("app") + &route("web") + &limit + auth));
-        let rules = elements(&cluster.config_document["rules"]);
+        let limit = plugin_and_referrer_yaml("rate-limiting, config: {minute: 5}", kind);
+        let cluster =
+            Cluster::new(&(route_with_plugin_yaml("app") + &route_with_plugin_yaml("web") + &limit + auth));
+        let rules = json_array_items(&cluster.config_document["rules"]);
         let scopes: Vec<_> = rules
             .iter()
             .map(|rule| (rule.get("for").is_some(), rule["route"].clone()))
@@ -78,19 +91,19 @@ fn a_limit_is_scoped_only_on_routes_in_the_namespace_of_the_consumer() {
 
 #[test]
 fn a_transformer_stays_on_routes_in_other_namespaces() {
-    let plugin = referenced_plugin(
+    let plugin = plugin_and_referrer_yaml(
         "request-transformer, config: {remove: {headers: [x-a]}}",
         "KongConsumer",
     );
-    let cluster = Cluster::new(&(route("web") + &plugin));
+    let cluster = Cluster::new(&(route_with_plugin_yaml("web") + &plugin));
     assert_eq!(
-        cluster.route("http_web_a_0")["request_headers"]["remove"],
+        cluster.proxy_route_named("http_web_a_0")["request_headers"]["remove"],
         json!(["x-a"])
     );
 }
 
 /// Returns a cluster with a route that has an ACL `deny` list, and a consumer with an API key and the credential `second`.
-fn with_credential(second: &str, auth: &str) -> Cluster {
+fn cluster_with_extra_credential(second: &str, auth: &str) -> Cluster {
     Cluster::new(&format!(
         "{}
 - {{kind: KongPlugin, name: p, plugin: acl, config: {{deny: [banned]}}}}
@@ -98,7 +111,7 @@ fn with_credential(second: &str, auth: &str) -> Cluster {
 - {{kind: KongConsumer, name: u, username: u, credentials: [key, second]}}
 - {{kind: Secret, name: key, labels: {{konghq.com/credential: key-auth}}, data: {{key: c2VjcmV0}}}}
 - {{kind: Secret, {second}}}",
-        route("infra").replace("plugins: p", "plugins: 'p, auth'")
+        route_with_plugin_yaml("infra").replace("plugins: p", "plugins: 'p, auth'")
     ))
 }
 
@@ -117,7 +130,7 @@ fn a_consumer_that_may_have_lost_an_acl_group_cannot_authenticate() {
             false,
         ),
     ] {
-        let cluster = with_credential(second, "");
+        let cluster = cluster_with_extra_credential(second, "");
         let consumer = &cluster.config_document["consumers"][0];
         assert_eq!(consumer["name"], "u");
         assert_eq!(consumer.get("keys").is_some(), can_authenticate, "{second}");
@@ -131,8 +144,8 @@ fn a_consumer_that_may_have_lost_an_acl_group_cannot_authenticate() {
 
 #[test]
 fn an_anonymous_consumer_that_may_have_lost_an_acl_group_admits_nobody() {
-    let cluster = with_credential("name: unrelated", "anonymous: u");
-    let route = cluster.route("http_infra_a_0");
+    let cluster = cluster_with_extra_credential("name: unrelated", "anonymous: u");
+    let route = cluster.proxy_route_named("http_infra_a_0");
     let requires_key = route["auth"].is_object() && route["auth"].get("anonymous").is_none();
     assert!(requires_key || route["respond"]["status"] == 503, "{route}");
     assert_eq!(cluster.config_document["consumers"], Value::Null);
@@ -151,10 +164,10 @@ fn a_consumer_cannot_authenticate_while_a_plugin_of_its_own_or_its_group_is_miss
 - {{kind: KongConsumer, name: v, username: v, credentials: [other]}}
 - {{kind: Secret, name: key, labels: {{konghq.com/credential: key-auth}}, data: {{key: c2VjcmV0}}}}
 - {{kind: Secret, name: other, labels: {{konghq.com/credential: key-auth}}, data: {{key: b3RoZXI=}}}}",
-            route("infra")
+            route_with_plugin_yaml("infra")
         );
         let with_keys = |cluster: &Cluster| -> Vec<Value> {
-            let consumers = elements(&cluster.config_document["consumers"]).into_iter();
+            let consumers = json_array_items(&cluster.config_document["consumers"]).into_iter();
             consumers
                 .filter(|one| one.get("keys").is_some())
                 .map(|one| one["name"].clone())
@@ -172,7 +185,7 @@ fn a_vault_reference_is_no_api_key() {
     // `{vault://env/key}`
     let second =
         "name: second, labels: {konghq.com/credential: key-auth}, data: {key: e3ZhdWx0Oi8vZW52L2tleX0=}";
-    let cluster = with_credential(second, "");
+    let cluster = cluster_with_extra_credential(second, "");
     assert_eq!(cluster.config_document["consumers"], Value::Null);
     assert_eq!(cluster.unenforced(), ["KongConsumer infra/u"]);
 }
@@ -182,8 +195,8 @@ fn literal_header_values_of_plugins_stay_literal() {
     let plugin = "
 - {kind: KongPlugin, name: p, plugin: request-transformer, config: {add: {querystring: ['{vault://env/key}'],
     headers: ['x-a:${env:HOME} $HOME', 'x-b:$(headers.a']}}}";
-    let cluster = Cluster::new(&(route("infra") + plugin));
-    let route = cluster.route("http_infra_a_0");
+    let cluster = Cluster::new(&(route_with_plugin_yaml("infra") + plugin));
+    let route = cluster.proxy_route_named("http_infra_a_0");
     let expected = json!({
         "default": {"x-a": "${env:HOME} $HOME", "x-b": "$('$(')headers.a"},
     });

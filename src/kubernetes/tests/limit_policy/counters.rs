@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use weir_rules::{CountBy, LlmTokens, RuleScope};
 
 use crate::tests::Cluster;
-use crate::tests::ingress::nginx::{cluster, ingress};
+use crate::tests::ingress::nginx::{ingress_yaml, nginx_cluster_with};
 
-const LIMITED_OBJECTS: &str = "
+const RATE_LIMITED_OBJECTS_YAML: &str = "
 - {kind: Service, name: one, annotations: {konghq.com/plugins: service}, spec: {ports: [{port: 8080}, {port: 9090}]}}
 - {kind: KongPlugin, name: service, plugin: rate-limiting, config: {minute: 5}}
 - {kind: KongPlugin, name: route, plugin: rate-limiting, config: {minute: 5}}
@@ -20,7 +20,7 @@ const LIMITED_OBJECTS: &str = "
 ";
 
 /// Returns the counters of each proxy route whose name starts with `prefix`: rule names with their route or upstream keys.
-fn counters(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<String>> {
+fn counter_keys_per_route(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<String>> {
     let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration
         .unwrap();
@@ -33,12 +33,14 @@ fn counters(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<String>> {
         let upstream = route.upstream()?;
         let rules = config.limits.rules.iter().filter(|rule| match &rule.scope {
             RuleScope::Routes(routes) => routes.contains(&route.name),
-            RuleScope::Upstream(name) => names.upstream_group(name) == names.upstream_group(upstream),
+            RuleScope::Upstream(name) => {
+                names.upstream_rule_group(name) == names.upstream_rule_group(upstream)
+            }
             RuleScope::Everything => true,
         });
         let key = |part: &CountBy| match part {
-            CountBy::Route => names.route_key(&route.name).to_owned(),
-            CountBy::Upstream => names.upstream_key(upstream).to_owned(),
+            CountBy::Route => names.route_counter_key(&route.name).to_owned(),
+            CountBy::Upstream => names.upstream_counter_key(upstream).to_owned(),
             other => other.to_string(),
         };
         let rules = rules.filter(|rule| !rule.name.contains("unrelated"));
@@ -64,9 +66,9 @@ fn counters(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<String>> {
 
 #[test]
 fn other_objects_and_connection_settings_neither_reset_nor_split_a_counter() {
-    let plain = ingress("plain", "", "c.test/ one", "");
-    let mut cluster = cluster(&[LIMITED_OBJECTS.to_owned(), plain]);
-    let before = ["http_infra_a", "ingress_"].map(|prefix| counters(&cluster, prefix));
+    let plain = ingress_yaml("plain", "", "c.test/ one", "");
+    let mut cluster = nginx_cluster_with(&[RATE_LIMITED_OBJECTS_YAML.to_owned(), plain]);
+    let before = ["http_infra_a", "ingress_"].map(|prefix| counter_keys_per_route(&cluster, prefix));
     assert_eq!(
         before
             .each_ref()
@@ -74,9 +76,9 @@ fn other_objects_and_connection_settings_neither_reset_nor_split_a_counter() {
         [[4], [3]]
     );
     for change in [
-        ingress("slow", "proxy-read-timeout: '300'", "d.test/ one", ""),
-        ingress("secure", "backend-protocol: GRPCS, affinity: cookie", "e.test/ one", ""),
-        ingress("plain", "proxy-connect-timeout: '3', canary: 'false'", "c.test/ one", ""),
+        ingress_yaml("slow", "proxy-read-timeout: '300'", "d.test/ one", ""),
+        ingress_yaml("secure", "backend-protocol: GRPCS, affinity: cookie", "e.test/ one", ""),
+        ingress_yaml("plain", "proxy-connect-timeout: '3', canary: 'false'", "c.test/ one", ""),
         "- {kind: HTTPRoute, name: port, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 9090}, {name: two, port: 8080}]}]}}".to_owned(),
         "- {kind: LimitPolicy, name: unrelated, spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: g, sectionName: a}], rules: [{windows: 9/minute}]}}".to_owned(),
         "- {kind: HTTPRoute, name: wide, spec: {parentRefs: [{name: g}], hostnames: ['*.test'], rules: [{}]}}".to_owned(),
@@ -84,31 +86,31 @@ fn other_objects_and_connection_settings_neither_reset_nor_split_a_counter() {
         "- {kind: Gateway, name: g, spec: {gatewayClassName: weir, tls: {backend: {clientCertificateRef: {name: cert}}},
     listeners: [{name: a, port: 80, protocol: HTTP}, {name: b, port: 81, protocol: HTTP}, {name: c, port: 81, protocol: HTTP, hostname: b.test}]}}".to_owned(),
     ] {
-        cluster.put(&change);
+        cluster.upsert_objects(&change);
         cluster.reconcile();
-        assert_eq!(["http_infra_a", "ingress_"].map(|prefix| counters(&cluster, prefix)), before, "{change}");
+        assert_eq!(["http_infra_a", "ingress_"].map(|prefix| counter_keys_per_route(&cluster, prefix)), before, "{change}");
     }
 }
 
 #[test]
 fn a_canary_header_does_not_give_a_client_a_second_counter() {
-    let cluster = cluster(&[
-        ingress("main", "", "a.test/ one", ""),
-        ingress("canary", "canary: 'true', canary-by-header: x-canary", "a.test/ two", ""),
+    let cluster = nginx_cluster_with(&[
+        ingress_yaml("main", "", "a.test/ one", ""),
+        ingress_yaml("canary", "canary: 'true', canary-by-header: x-canary", "a.test/ two", ""),
         "- {kind: LimitPolicy, name: p, spec: {targetRefs: [{group: networking.k8s.io, kind: Ingress, name: main}], rules: [{by: route+ip, windows: 5/minute}]}}".to_owned(),
     ]);
-    assert_eq!(counters(&cluster, "ingress_").len(), 1);
+    assert_eq!(counter_keys_per_route(&cluster, "ingress_").len(), 1);
 }
 
 #[test]
 fn a_service_keeps_its_limit_if_one_of_its_upstreams_is_rejected() {
-    let mut cluster = cluster(&[
-        LIMITED_OBJECTS.to_owned(),
-        ingress("slow", "proxy-read-timeout: '300'", "d.test/ one", ""),
+    let mut cluster = nginx_cluster_with(&[
+        RATE_LIMITED_OBJECTS_YAML.to_owned(),
+        ingress_yaml("slow", "proxy-read-timeout: '300'", "d.test/ one", ""),
     ]);
-    let before = counters(&cluster, "ingress_");
+    let before = counter_keys_per_route(&cluster, "ingress_");
     cluster.options.reserved_names = [("upstreams", ["infra_one_8080".to_owned()].into())].into();
-    assert_eq!(counters(&cluster, "ingress_"), before);
+    assert_eq!(counter_keys_per_route(&cluster, "ingress_"), before);
 }
 
 #[test]
@@ -117,7 +119,7 @@ fn a_policy_keeps_the_prices_of_its_models() {
 - {kind: LimitPolicy, name: llm, spec: {targetRefs: [{kind: Service, name: one}], rules: [{name: budget, windows: 1M/month,
     hits: {usage: cost, all: 50, prices: {gpt-4.1_myModel: {input: 2, cacheRead: 0.000001, output: 10}, other: {input: 9, output: 9}}}}]}}
 ";
-    let cluster = cluster(&[ingress("web", "", "a.test/ one", ""), policy.to_owned()]);
+    let cluster = nginx_cluster_with(&[ingress_yaml("web", "", "a.test/ one", ""), policy.to_owned()]);
     let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration
         .unwrap();
@@ -127,6 +129,10 @@ fn a_policy_keeps_the_prices_of_its_models() {
         cache_write: 0,
         output: 1,
     };
-    let cost = config.limits.rules[0].token_cost.as_ref().unwrap();
-    assert_eq!(cost.hits(&[("gpt-4.1_myModel-1".to_owned(), tokens)]).0, 213);
+    let cost = config.limits.rules[0].llm_token_cost.as_ref().unwrap();
+    assert_eq!(
+        cost.hits_and_unpriced_model(&[("gpt-4.1_myModel-1".to_owned(), tokens)])
+            .0,
+        213
+    );
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::tests::{Cluster, assert_valid_config, elements, text};
+use crate::tests::{Cluster, assert_valid_config, json_array_items, json_to_text};
 
 /// A Gateway with two listeners for different hosts, and routes to two Services.
-const SHOP_OBJECTS: &str = "
+const SHOP_OBJECTS_YAML: &str = "
 - {kind: Gateway, name: shop, spec: {gatewayClassName: weir, listeners: [
     {name: any, port: 80, protocol: HTTP}, {name: vip, port: 80, protocol: HTTP, hostname: vip.test}]}}
 - {kind: HTTPRoute, name: cart, spec: {parentRefs: [{name: shop}], rules: [
@@ -16,11 +16,11 @@ const SHOP_OBJECTS: &str = "
 - {kind: HTTPRoute, name: other, spec: {parentRefs: [{name: all}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
 ";
 
-fn policy(name: &str, targets: &str, rules: &str) -> String {
+fn limit_policy_yaml(name: &str, targets: &str, rules: &str) -> String {
     format!("- {{kind: LimitPolicy, name: {name}, spec: {{targetRefs: [{targets}], rules: [{rules}]}}}}\n")
 }
 
-fn target(kind: &str, name: &str, section: &str) -> String {
+fn target_ref_yaml(kind: &str, name: &str, section: &str) -> String {
     let group = if kind == "Service" {
         "''"
     } else {
@@ -36,11 +36,11 @@ fn target(kind: &str, name: &str, section: &str) -> String {
 
 /// Returns a summary of each rate limit rule: its name, and either its upstream or its number of proxy routes for each rule of
 /// `cart`.
-fn rules(cluster: &Cluster) -> Vec<String> {
+fn summarize_rate_limit_rules(cluster: &Cluster) -> Vec<String> {
     let rule = |rule: &Value| {
-        let scope = [&rule["route"], &rule["upstream"]].map(elements).concat();
+        let scope = [&rule["route"], &rule["upstream"]].map(json_array_items).concat();
         let mut parts = BTreeMap::<_, usize>::new();
-        for name in scope.iter().map(text) {
+        for name in scope.iter().map(json_to_text) {
             let part = ["pay", "rest"].into_iter().find(|part| name.contains(part));
             *parts.entry(part.map_or(name.clone(), str::to_owned)).or_default() += 1;
         }
@@ -48,9 +48,9 @@ fn rules(cluster: &Cluster) -> Vec<String> {
             .iter()
             .map(|(part, count)| format!("{count}*{part}"))
             .collect();
-        format!("{}: {}", text(&rule["name"]), parts.join(" "))
+        format!("{}: {}", json_to_text(&rule["name"]), parts.join(" "))
     };
-    elements(&cluster.config_document["rules"])
+    json_array_items(&cluster.config_document["rules"])
         .iter()
         .map(rule)
         .collect()
@@ -67,11 +67,16 @@ fn a_policy_limits_its_targets_and_reports_whether_it_is_enforced() {
         ("HTTPRoute", "cart", "pay", "2*pay"),
         ("Service", "one", "", "1*infra_one_8080"),
     ] {
-        let cluster =
-            Cluster::new(&(SHOP_OBJECTS.to_owned() + &policy("p", &target(kind, name, section), limit)));
-        assert_eq!(rules(&cluster), [format!("infra_p_a: {expected}")]);
+        let cluster = Cluster::new(
+            &(SHOP_OBJECTS_YAML.to_owned()
+                + &limit_policy_yaml("p", &target_ref_yaml(kind, name, section), limit)),
+        );
         assert_eq!(
-            cluster.conditions("LimitPolicy p"),
+            summarize_rate_limit_rules(&cluster),
+            [format!("infra_p_a: {expected}")]
+        );
+        assert_eq!(
+            cluster.summarize_conditions_of("LimitPolicy p"),
             format!("{name}: Accepted Enforced")
         );
         assert_valid_config(&cluster, name);
@@ -82,12 +87,12 @@ fn a_policy_limits_its_targets_and_reports_whether_it_is_enforced() {
 fn a_more_specific_policy_replaces_only_default_rules() {
     let platform = "{name: default, default: true, windows: 5/minute}, {name: most, windows: 100/minute}";
     let team = "{name: own, windows: 50/minute}";
-    let objects = SHOP_OBJECTS.to_owned()
-        + &policy("platform", &target("Gateway", "shop", ""), platform)
-        + &policy("team", &target("HTTPRoute", "cart", "pay"), team);
+    let objects = SHOP_OBJECTS_YAML.to_owned()
+        + &limit_policy_yaml("platform", &target_ref_yaml("Gateway", "shop", ""), platform)
+        + &limit_policy_yaml("team", &target_ref_yaml("HTTPRoute", "cart", "pay"), team);
     let cluster = Cluster::new(&objects);
     assert_eq!(
-        rules(&cluster),
+        summarize_rate_limit_rules(&cluster),
         [
             "infra_platform_default: 2*rest",
             "infra_platform_most: 2*pay 2*rest",
@@ -98,38 +103,54 @@ fn a_more_specific_policy_replaces_only_default_rules() {
 
 #[test]
 fn an_invalid_policy_is_reported_and_affects_no_other() {
-    let fine = policy("fine", &target("HTTPRoute", "cart", ""), "{windows: 7/minute}");
+    let fine = limit_policy_yaml(
+        "fine",
+        &target_ref_yaml("HTTPRoute", "cart", ""),
+        "{windows: 7/minute}",
+    );
     for (targets, rules_of, told) in [
         (
-            target("HTTPRoute", "cart", ""),
+            target_ref_yaml("HTTPRoute", "cart", ""),
             "{windows: 5/fortnight}",
             "cart: Accepted=Invalid Enforced=Invalid",
         ),
         (
-            target("HTTPRoute", "cart", ""),
+            target_ref_yaml("HTTPRoute", "cart", ""),
             "{windows: 5/minute, for: 'group:a'}",
             "cart: Accepted=Invalid Enforced=Invalid",
         ),
         (
-            target("HTTPRoute", "none", ""),
+            target_ref_yaml("HTTPRoute", "none", ""),
             "{windows: 5/minute}",
             "none: Accepted=TargetNotFound Enforced=TargetNotFound",
         ),
         (
-            target("HTTPRoute", "cart", "none"),
+            target_ref_yaml("HTTPRoute", "cart", "none"),
             "{windows: 5/minute}",
             "cart: Accepted Enforced=NotReached",
         ),
         (
-            target("ConfigMap", "cart", ""),
+            target_ref_yaml("ConfigMap", "cart", ""),
             "{windows: 5/minute}",
             "cart: Accepted=Invalid Enforced=Invalid",
         ),
     ] {
-        let cluster = Cluster::new(&(SHOP_OBJECTS.to_owned() + &policy("p", &targets, rules_of) + &fine));
-        assert_eq!(cluster.conditions("LimitPolicy p"), told, "{rules_of}");
-        assert_eq!(cluster.conditions("LimitPolicy fine"), "cart: Accepted Enforced");
-        assert_eq!(rules(&cluster), ["infra_fine_0: 2*pay 2*rest"]);
+        let cluster = Cluster::new(
+            &(SHOP_OBJECTS_YAML.to_owned() + &limit_policy_yaml("p", &targets, rules_of) + &fine),
+        );
+        assert_eq!(
+            cluster.summarize_conditions_of("LimitPolicy p"),
+            told,
+            "{rules_of}"
+        );
+        assert_eq!(
+            cluster.summarize_conditions_of("LimitPolicy fine"),
+            "cart: Accepted Enforced"
+        );
+        assert_eq!(
+            summarize_rate_limit_rules(&cluster),
+            ["infra_fine_0: 2*pay 2*rest"]
+        );
         assert_valid_config(&cluster, rules_of);
     }
 }
@@ -137,15 +158,19 @@ fn an_invalid_policy_is_reported_and_affects_no_other() {
 #[test]
 fn one_of_is_scoped_to_its_policy_and_dropped_from_a_lone_rule() {
     let rules_of = "{name: a, oneOf: s, by: 'header:x-a', missing: skip, windows: 5/minute}, {name: b, oneOf: s, default: true, windows: 6/minute}";
-    let policies = policy("p", &target("Gateway", "shop", ""), rules_of);
-    let cluster = Cluster::new(&(SHOP_OBJECTS.to_owned() + &policies));
+    let policies = limit_policy_yaml("p", &target_ref_yaml("Gateway", "shop", ""), rules_of);
+    let cluster = Cluster::new(&(SHOP_OBJECTS_YAML.to_owned() + &policies));
     let sets = |cluster: &Cluster| -> Vec<_> {
-        let rules = elements(&cluster.config_document["rules"]);
+        let rules = json_array_items(&cluster.config_document["rules"]);
         rules.iter().map(|rule| rule["one_of"].clone()).collect()
     };
     assert_eq!(sets(&cluster), ["infra_p_s", "infra_p_s"]);
-    let other = policy("q", &target("HTTPRoute", "cart", ""), "{windows: 7/minute}");
-    let cluster = Cluster::new(&(SHOP_OBJECTS.to_owned() + &policies + &other));
+    let other = limit_policy_yaml(
+        "q",
+        &target_ref_yaml("HTTPRoute", "cart", ""),
+        "{windows: 7/minute}",
+    );
+    let cluster = Cluster::new(&(SHOP_OBJECTS_YAML.to_owned() + &policies + &other));
     assert_eq!(sets(&cluster), [Value::Null, Value::Null]);
     assert_valid_config(&cluster, "one is left");
 }

@@ -34,14 +34,14 @@ impl ResponseOptions {
 
 /// Writes the head of `response` with its preformatted header `lines`, and returns the encoder for its body. The framing
 /// headers are generated here, replacing those of the response. Updates `keep_alive` in `options`.
-pub(super) fn write<B: Body>(
+pub(super) fn write_response_head<B: Body>(
     response: &Response<B>,
     lines: &[u8],
     options: &mut ResponseOptions,
     out: &mut Vec<u8>,
 ) -> Encoder {
     let (status, headers) = (response.status(), response.headers());
-    let (length, encoder) = framing(response, *options);
+    let (length, encoder) = choose_body_framing(response, *options);
     let is_upgrade = status == StatusCode::SWITCHING_PROTOCOLS;
     let has_close = has_connection_close(headers);
     options.keep_alive &= !has_close && !is_upgrade && encoder != Encoder::UntilClose;
@@ -84,7 +84,7 @@ pub(super) fn write<B: Body>(
 }
 
 /// Returns the `Content-Length` to send, if any, and the encoder for the body (RFC 9112 §6.3).
-fn framing<B: Body>(response: &Response<B>, options: ResponseOptions) -> (Option<u64>, Encoder) {
+fn choose_body_framing<B: Body>(response: &Response<B>, options: ResponseOptions) -> (Option<u64>, Encoder) {
     let (status, headers, body) = (response.status(), response.headers(), response.body());
     let declared = || content_length(headers);
     // RFC 9110 §8.6: a 304, and the response to a HEAD, may declare the length of a body that they omit.
@@ -141,7 +141,7 @@ mod tests {
     }
 
     /// Returns the headers of the response to `head`, its body encoding, and whether the connection is kept alive.
-    fn render(head: &str, status: u16, declared: Option<u64>, bytes: Option<u64>) -> String {
+    fn render_response_head(head: &str, status: u16, declared: Option<u64>, bytes: Option<u64>) -> String {
         let mut reader = RequestReader::new(Limits {
             request_line_bytes_max: 100,
             head_bytes_max: 100,
@@ -149,14 +149,14 @@ mod tests {
             body_bytes_max: 0,
         });
         let mut request = Request::new(());
-        let body = reader.read(&mut format!("{head}\r\n\r\n").as_str().into(), &mut request);
+        let body = reader.read_head(&mut format!("{head}\r\n\r\n").as_str().into(), &mut request);
         assert!(body.unwrap().unwrap().is_done());
         let mut response = Response::builder().status(status).body(SizedBody(bytes)).unwrap();
         response
             .headers_mut()
             .extend(declared.map(|declared| (header::CONTENT_LENGTH, declared.into())));
         let (mut options, mut out) = (ResponseOptions::new(&request), Vec::new());
-        let encoder = write(&response, &[], &mut options, &mut out);
+        let encoder = write_response_head(&response, &[], &mut options, &mut out);
         let fields: Vec<_> = str::from_utf8(&out).unwrap().lines().skip(1).collect();
         format!("{}{encoder:?} {}", fields.join(", "), options.keep_alive)
     }
@@ -165,27 +165,39 @@ mod tests {
     fn a_body_is_delimited_as_its_client_can_read_it_whatever_its_fields_say() {
         let (get, old) = ("GET / HTTP/1.1", "GET / HTTP/1.0\r\nConnection: Keep-Alive");
         assert_eq!(
-            render(get, 200, Some(9), Some(2)),
+            render_response_head(get, 200, Some(9), Some(2)),
             "content-length: 2, Length(2) true"
         );
-        assert_eq!(render(get, 200, None, Some(0)), "content-length: 0, Done true");
         assert_eq!(
-            render(get, 200, None, None),
+            render_response_head(get, 200, None, Some(0)),
+            "content-length: 0, Done true"
+        );
+        assert_eq!(
+            render_response_head(get, 200, None, None),
             "transfer-encoding: chunked, Chunked([]) true"
         );
-        assert_eq!(render(get, 204, Some(9), Some(9)), "Done true");
-        assert_eq!(render(get, 304, Some(9), Some(0)), "content-length: 9, Done true");
+        assert_eq!(render_response_head(get, 204, Some(9), Some(9)), "Done true");
         assert_eq!(
-            render("HEAD / HTTP/1.1", 200, Some(9), Some(0)),
+            render_response_head(get, 304, Some(9), Some(0)),
             "content-length: 9, Done true"
         );
-        assert_eq!(render(old, 204, None, None), "connection: keep-alive, Done true");
         assert_eq!(
-            render(old, 200, None, None),
+            render_response_head("HEAD / HTTP/1.1", 200, Some(9), Some(0)),
+            "content-length: 9, Done true"
+        );
+        assert_eq!(
+            render_response_head(old, 204, None, None),
+            "connection: keep-alive, Done true"
+        );
+        assert_eq!(
+            render_response_head(old, 200, None, None),
             "connection: close, UntilClose false"
         );
         for last in ["GET / HTTP/1.0", "GET / HTTP/1.1\r\nConnection: te, CLOSE"] {
-            assert_eq!(render(last, 204, None, None), "connection: close, Done false");
+            assert_eq!(
+                render_response_head(last, 204, None, None),
+                "connection: close, Done false"
+            );
         }
     }
 }

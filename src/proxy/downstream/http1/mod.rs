@@ -17,14 +17,14 @@ use http::{Request, Response};
 use hyper::body::{Body as _, Frame};
 use tokio::io::AsyncWriteExt as _;
 
-use super::linger::{await_delivery, linger};
+use super::linger::{linger, wait_for_response_delivery};
 use super::preface::PrefixedStream;
 use crate::connection::{Connection, RequestGuard, Tunnel};
 use crate::exchange::ServeResult;
 use crate::exchange::response::body::ResponseBody;
 use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::title_case::TitleCase;
-use crate::protocol::http1::buffer::spare::return_lines;
+use crate::protocol::http1::buffer::spare::recycle_header_buffer;
 use crate::protocol::http1::{Encoder, Limits};
 use crate::runtime::deferred::{BoxedFuture, boxed};
 use crate::upstream::requests_connection_auth;
@@ -33,7 +33,7 @@ use shared_io::SharedIo;
 
 /// The approximate size of TCP's initial congestion window (RFC 6928). A larger undelivered response may stay in the kernel
 /// after the connection is closed, where a late byte from the client would cause it to be discarded.
-const INITIAL_WINDOW_BYTES: u64 = 16 * 1024;
+const TCP_INITIAL_WINDOW_BYTES: u64 = 16 * 1024;
 
 /// An HTTP/1 connection. Dropping it closes the connection, even if a request body is still being read.
 pub(crate) struct Http1Connection {
@@ -60,7 +60,7 @@ impl Http1Connection {
             if let Some(rest) = rest {
                 rest.await?;
             }
-            if !self.finish(options.keep_alive).await? {
+            if !self.finish_exchange(options.keep_alive).await? {
                 break;
             }
         }
@@ -120,7 +120,7 @@ impl Http1Connection {
     }
 
     /// Sends the end of the response, and waits for the end of the request. Returns whether another request may follow.
-    async fn finish(&self, keep_alive: bool) -> io::Result<bool> {
+    async fn finish_exchange(&self, keep_alive: bool) -> io::Result<bool> {
         // An upstream may keep reading a request that it has answered.
         let is_unfinished = self.shared_io.borrow().has_body_left();
         let _in_flight = is_unfinished.then(|| RequestGuard::new(&self.connection));
@@ -146,11 +146,11 @@ impl Http1Connection {
             return boxed(linger(&self.connection, stream)).await;
         }
         // The first condition saves a system call.
-        let is_undelivered = self.connection.io_state().written_bytes() > INITIAL_WINDOW_BYTES
-            && stream.unacked_bytes() > INITIAL_WINDOW_BYTES;
+        let is_undelivered = self.connection.io_state().written_bytes() > TCP_INITIAL_WINDOW_BYTES
+            && stream.unacked_bytes() > TCP_INITIAL_WINDOW_BYTES;
         stream.shutdown().await?;
         if is_undelivered {
-            boxed(await_delivery(&self.connection, stream)).await;
+            boxed(wait_for_response_delivery(&self.connection, stream)).await;
         }
         Ok(())
     }
@@ -173,8 +173,8 @@ impl Http1Connection {
         let text = shared.output.buffer_mut();
         let start = text.len();
         let lines = std::mem::take(&mut response.body_mut().header_lines);
-        let encoder = head::write(response, &lines, options, text);
-        return_lines(lines);
+        let encoder = head::write_response_head(response, &lines, options, text);
+        recycle_header_buffer(lines);
         apply_header_case(response, text, start);
         encoder
     }
@@ -236,7 +236,7 @@ impl Http1Connection {
             let flushed = shared.poll_flush(cx);
             if flushed.is_pending() {
                 // The client may read only after it has sent its body.
-                let _ = shared.poll_discard(cx);
+                let _ = shared.poll_discard_input(cx);
             }
             flushed
         })

@@ -19,10 +19,10 @@ use crate::protocol::headers::expect::has_expect_continue;
 use crate::protocol::http1::{BodyReader, Limits, ReadBuffer, RequestReader, WriteBuffer};
 
 /// The maximum number of request body bytes that are read ahead of the body's reader.
-const READ_AHEAD_MAX: usize = 8 * 1024;
+const READ_AHEAD_BYTES_MAX: usize = 8 * 1024;
 /// The read-ahead limit in bytes for a queued request. A disconnect is only visible after the body, and must be detected before
 /// the request is charged.
-const QUEUED_READ_AHEAD_MAX: usize = 1024 * 1024;
+const QUEUED_REQUEST_READ_AHEAD_BYTES_MAX: usize = 1024 * 1024;
 
 /// The stream, buffers and parser state of an HTTP/1 connection.
 pub(super) struct SharedIo {
@@ -47,7 +47,7 @@ pub(super) struct SharedIo {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ContinueState {
     /// The client does not wait for `100 Continue`, or no longer does.
-    Done,
+    NotAwaited,
     Expected,
     /// `100 Continue` is buffered, but has not been flushed yet.
     Sending,
@@ -65,14 +65,14 @@ impl SharedIo {
             has_body_reader: false,
             reader_waker: None,
             read_error: None,
-            continue_state: ContinueState::Done,
+            continue_state: ContinueState::NotAwaited,
         }
     }
 
     /// Moves the next head from the buffer into `request`; false while it is incomplete. The caller must hand its body, if any,
     /// to a reader. An invalid request gets its `Violation` as an extension, and is the last of the connection.
     pub(super) fn read_head<B>(&mut self, request: &mut Request<B>) -> bool {
-        match self.parser.read(&mut self.input.bytes, request) {
+        match self.parser.read_head(&mut self.input.bytes, request) {
             Ok(None) => return false,
             // RFC 9110 §10.1.1 allows omitting the 100 for an empty body, but boto3 and Java's HttpClient then hang.
             Ok(Some(BodyReader::Done)) if request.method() != Method::GET && expects_continue(request) => {
@@ -101,7 +101,7 @@ impl SharedIo {
         self.continue_state = if expects_100 {
             ContinueState::Expected
         } else {
-            ContinueState::Done
+            ContinueState::NotAwaited
         };
     }
 
@@ -109,8 +109,8 @@ impl SharedIo {
     /// body will be read to its end, even if the upstream stops reading it.
     pub(super) fn begin_response(&mut self, is_rejection: bool) -> bool {
         let is_withheld =
-            std::mem::replace(&mut self.continue_state, ContinueState::Done) == ContinueState::Expected;
-        self.connection.set_queued_bytes(0);
+            std::mem::replace(&mut self.continue_state, ContinueState::NotAwaited) == ContinueState::Expected;
+        self.connection.set_queued_request_bytes(0);
         self.discard_buffered();
         let left = self.body.size_hint().exact();
         let is_short = left.is_some_and(|bytes| bytes <= DISCARDED_BYTES_MAX);
@@ -136,14 +136,14 @@ impl SharedIo {
         if self.has_body_left() && keep_alive && !self.connection.is_draining() {
             // The worker's timer applies `discard_timeout`.
             self.connection.io_state().start_lingering();
-            ready!(self.poll_discard(cx));
+            ready!(self.poll_discard_input(cx));
             self.connection.io_state().stop_lingering();
         }
         Poll::Ready(self.read_error.is_none() && !self.has_body_left())
     }
 
     /// Discards a body that has no reader. Ready when there is nothing more to discard.
-    pub(super) fn poll_discard(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    pub(super) fn poll_discard_input(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             self.discard_buffered();
             if self.has_body_reader || self.read_error.is_some() || !self.has_body_left() {
@@ -165,7 +165,7 @@ impl SharedIo {
 
     /// Wakes the body's reader if the body has failed, because the worker reports a slow body only to the connection's task.
     fn wake_failed_reader(&mut self) {
-        let is_broken = self.connection.io_state().violation().is_some();
+        let is_broken = self.connection.io_state().body_violation().is_some();
         let waker = self.reader_waker.take_if(|_| is_broken);
         waker.into_iter().for_each(Waker::wake);
     }
@@ -175,7 +175,7 @@ impl SharedIo {
     pub(super) fn poll_disconnect(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         if self.continue_state == ContinueState::Sending {
             match self.poll_flush(cx) {
-                Poll::Ready(Ok(())) => self.continue_state = ContinueState::Done,
+                Poll::Ready(Ok(())) => self.continue_state = ContinueState::NotAwaited,
                 Poll::Ready(Err(error)) => return Poll::Ready(error),
                 Poll::Pending => {}
             }
@@ -183,7 +183,7 @@ impl SharedIo {
         let is_queued = self.connection.is_request_queued.get();
         let polled = self.poll_read_ahead(is_queued, cx);
         self.connection
-            .set_queued_bytes(if is_queued { self.input.bytes.capacity() } else { 0 });
+            .set_queued_request_bytes(if is_queued { self.input.bytes.capacity() } else { 0 });
         polled
     }
 
@@ -198,9 +198,9 @@ impl SharedIo {
             self.input.end_message();
             1
         } else if is_queued && self.connection.worker().memory().may_buffer_waiting_body() {
-            QUEUED_READ_AHEAD_MAX
+            QUEUED_REQUEST_READ_AHEAD_BYTES_MAX
         } else {
-            READ_AHEAD_MAX
+            READ_AHEAD_BYTES_MAX
         };
         while self.read_error.is_none()
             && self.continue_state != ContinueState::Expected
@@ -209,11 +209,11 @@ impl SharedIo {
             let polled = self.poll_fill(cx);
             // No reader is waiting, so this time does not count toward the body timeout.
             let io_state = self.connection.io_state();
-            io_state.set_body_state(io_state.is_in_body(), false);
+            io_state.set_body_state(io_state.is_receiving_body(), false);
             match ready!(polled) {
                 Ok(()) => self.update_body_state(),
                 // The body's reader gets the error, so that the client receives an error response.
-                Err(error) if self.is_truncated() && !is_queued => self.read_error = Some(error.kind()),
+                Err(error) if self.is_body_truncated() && !is_queued => self.read_error = Some(error.kind()),
                 Err(error) => return Poll::Ready(error),
             }
         }
@@ -221,11 +221,12 @@ impl SharedIo {
     }
 
     /// Returns whether the input ends before the request body is complete.
-    fn is_truncated(&mut self) -> bool {
-        self.has_body_left() && (!self.has_body_arrived() || self.connection.io_state().violation().is_some())
+    fn is_body_truncated(&mut self) -> bool {
+        self.has_body_left()
+            && (!self.has_whole_body_arrived() || self.connection.io_state().body_violation().is_some())
     }
 
-    fn has_body_arrived(&mut self) -> bool {
+    fn has_whole_body_arrived(&mut self) -> bool {
         self.body.ends_within(&self.input.bytes) == Ok(true)
     }
 
@@ -233,10 +234,10 @@ impl SharedIo {
     pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let io_state = self.connection.io_state();
-        if let Some(violation) = io_state.violation() {
+        if let Some(violation) = io_state.body_violation() {
             return Poll::Ready(Err(violation.into()));
         }
-        let is_in_body = io_state.is_in_body();
+        let is_in_body = io_state.is_receiving_body();
         if !is_in_body && self.input.bytes.capacity() == 0 {
             ready!(stream.poll_readable(cx));
         }
@@ -254,7 +255,7 @@ impl SharedIo {
 
     /// Records, for the body timeout, whether a part of the body has yet to arrive.
     fn update_body_state(&mut self) {
-        let has_arrived = self.has_body_arrived();
+        let has_arrived = self.has_whole_body_arrived();
         self.connection.io_state().set_body_state(!has_arrived, false);
     }
 
@@ -284,7 +285,7 @@ impl SharedIo {
     /// Takes the stream, to reuse or close it. Further reads of the request body fail.
     pub(super) fn take_stream(&mut self) -> Option<PrefixedStream> {
         self.reader_waker.take().into_iter().for_each(Waker::wake);
-        self.connection.set_queued_bytes(0);
+        self.connection.set_queued_request_bytes(0);
         self.stream.take()
     }
 
@@ -298,7 +299,7 @@ impl SharedIo {
                 return Poll::Ready(Err(failure.into()));
             }
             if let BodyReader::Length(bytes) = self.body {
-                self.input.expect_body(bytes);
+                self.input.prepare_for_body(bytes);
             }
             ready!(self.poll_fill(cx))?;
         }
@@ -314,7 +315,7 @@ impl BodySource for RefCell<SharedIo> {
         let mut shared = self.borrow_mut();
         if shared.continue_state == ContinueState::Expected {
             shared.send_continue();
-            shared.connection.wake_unless_current(cx);
+            shared.connection.wake_unless_current_task(cx);
         }
         let polled = shared.poll_body(cx);
         shared.reader_waker = polled.is_pending().then(|| cx.waker().clone());
@@ -323,7 +324,7 @@ impl BodySource for RefCell<SharedIo> {
         }
         shared.has_body_reader = shared.has_body_left();
         if polled.is_ready() {
-            shared.connection.wake_unless_current(cx);
+            shared.connection.wake_unless_current_task(cx);
         }
         polled
     }

@@ -15,8 +15,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
 
 /// A stream that buffers writes and ignores flushes. The task that polls the writer holds a clone, and calls
-/// [`Cork::poll_send`] afterward.
-pub(crate) struct Cork<T>(Rc<RefCell<CorkState<T>>>);
+/// [`CorkedIo::poll_send`] afterward.
+pub(crate) struct CorkedIo<T>(Rc<RefCell<CorkState<T>>>);
 
 struct CorkState<T> {
     io: T,
@@ -26,13 +26,13 @@ struct CorkState<T> {
     sent_bytes: Option<usize>,
 }
 
-impl<T> Clone for Cork<T> {
+impl<T> Clone for CorkedIo<T> {
     fn clone(&self) -> Self {
         Self(Rc::clone(&self.0))
     }
 }
 
-impl<T: AsyncWrite + Unpin> Cork<T> {
+impl<T: AsyncWrite + Unpin> CorkedIo<T> {
     pub(crate) fn new(io: T) -> Self {
         Self(Rc::new(RefCell::new(CorkState {
             io,
@@ -77,13 +77,13 @@ impl<T: AsyncWrite + Unpin> CorkState<T> {
     }
 }
 
-impl<T: AsyncRead + Unpin> AsyncRead for Cork<T> {
+impl<T: AsyncRead + Unpin> AsyncRead for CorkedIo<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0.borrow_mut().io).poll_read(cx, buf)
     }
 }
 
-impl<T: AsyncWrite + Unpin> AsyncWrite for Cork<T> {
+impl<T: AsyncWrite + Unpin> AsyncWrite for CorkedIo<T> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
@@ -136,7 +136,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_written_and_flushed_in_one_turn_leaves_together() {
         let (near, mut far) = duplex(100);
-        let cork = Cork::new(near);
+        let cork = CorkedIo::new(near);
         let (mut writer, mut read) = (cork.clone(), Vec::new());
         for part in [b"one", b"two"] {
             writer.write_all(part).await.unwrap();
@@ -151,7 +151,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_takes_little_holds_up_the_writer_and_gets_all_before_the_end() {
         let (near, mut far) = duplex(1_000);
-        let mut writer = Cork::new(near);
+        let mut writer = CorkedIo::new(near);
         let all: Vec<u8> = (0..200_000).map(|at| (at % 251) as u8).collect();
         assert_eq!(writer.write(&all).await.unwrap(), BUFFER_BYTES_MAX);
         let rest = &all[BUFFER_BYTES_MAX..];

@@ -33,10 +33,10 @@ impl<T> FrameGuard<T> {
 
     fn record_write(&mut self, polled: &Poll<io::Result<usize>>) {
         if let Poll::Ready(Ok(bytes)) = polled {
-            let mut debt = self.io_state.control_frame_debt();
+            let mut debt = self.io_state.control_flood_count();
             self.io_state
-                .subtract_written(self.meter.record_write(*bytes, &mut debt));
-            self.io_state.set_control_debt(debt);
+                .subtract_written_bytes(self.meter.record_write(*bytes, &mut debt));
+            self.io_state.set_control_flood_count(debt);
         }
     }
 }
@@ -46,7 +46,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> FrameGuard<T> {
     fn fail(&mut self, cx: &mut Context<'_>, error: FrameViolation) -> io::Error {
         if !self.has_sent_goaway {
             self.has_sent_goaway = true;
-            let goaway = self.meter.goaway(error);
+            let goaway = self.meter.encode_goaway(error);
             let _ = Pin::new(&mut self.io).poll_write(cx, &goaway);
             let _ = Pin::new(&mut self.io).poll_flush(cx);
         }
@@ -60,16 +60,18 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for FrameGuard<T> {
         if let Some(error) = this.error {
             return Poll::Ready(Err(this.fail(cx, error)));
         }
-        let mut debt = this.io_state.control_frame_debt();
-        this.meter.record_data_frames(this.io_state.take_data_frames());
+        let mut debt = this.io_state.control_flood_count();
+        this.meter
+            .record_data_frames(this.io_state.take_data_frame_count());
         let before = buf.filled().len();
         ready!(Pin::new(&mut this.io).poll_read(cx, buf))?;
         let read = buf.filled().get(before..).unwrap_or_default();
         let (passed, result) = this.meter.inspect(read, &mut debt);
         buf.set_filled(before + passed);
         this.error = result.err();
-        this.io_state.set_control_debt(debt);
-        this.io_state.count_streams(this.meter.take_opened_streams());
+        this.io_state.set_control_flood_count(debt);
+        this.io_state
+            .add_unanswered_streams(this.meter.take_opened_streams());
         match this.error {
             // The frames before the invalid one are processed first.
             Some(error) if passed == 0 => Poll::Ready(Err(this.fail(cx, error))),

@@ -9,15 +9,15 @@ use super::open_streams::{ClientStreams, ClosedStream};
 
 /// The flood limit: the maximum number of control frames in excess of those that useful traffic allows. The count decreases at
 /// each tick.
-const CONTROL_FRAME_DEBT_MAX: u32 = 1000;
+const CONTROL_FLOOD_COUNT_MAX: u32 = 1000;
 /// The number of control frames that each request allows, as Envoy allows window updates per DATA frame.
-const CONTROL_FRAMES_PER_REQUEST: u32 = 10;
+const CONTROL_FRAME_CREDIT_PER_REQUEST: u32 = 10;
 /// Control frames that each DATA frame sent to the client allows. grpc-go answers one with up to two WINDOW_UPDATEs, a PING
 /// and SETTINGS. The credit accumulates, because the answers to megabytes of buffered data may arrive together.
-const CONTROL_FRAMES_PER_DATA: u32 = 4;
+const CONTROL_CREDIT_PER_DATA_FRAME: u32 = 4;
 /// Received DATA bytes that allow one control frame. A refund per frame would let one-byte frames pay for a flood. gRPC
 /// clients do not need one: they send bandwidth probes only in response to the DATA frames that they receive.
-const BYTES_PER_CONTROL_FRAME: usize = 1024;
+const DATA_BYTES_PER_CONTROL_CREDIT: usize = 1024;
 
 /// The length of the HTTP/2 client preface (RFC 9113 §3.4).
 const PREFACE_BYTES: usize = 24;
@@ -60,29 +60,29 @@ pub(crate) enum FrameViolation {
 #[derive(Debug, Default)]
 pub(crate) struct FrameMeter {
     /// The number of bytes before the next frame header.
-    skip_bytes: usize,
-    head: [u8; HEADER_BYTES],
-    head_filled: usize,
+    bytes_until_next_frame: usize,
+    frame_header: [u8; HEADER_BYTES],
+    header_bytes_read: usize,
     /// The bytes of the current setting, while a SETTINGS payload is read.
-    setting: [u8; SETTING_BYTES],
-    setting_filled: usize,
+    setting_buffer: [u8; SETTING_BYTES],
+    setting_bytes_read: usize,
     streams: ClientStreams,
     /// Whether a header block is incomplete. h2 ensures that only CONTINUATION frames follow.
     is_in_headers: bool,
     /// Streams opened since the guard last took the count.
-    opened_streams: u32,
+    opened_stream_count: u32,
     /// Control frames allowed by sent DATA frames.
     control_frame_credit: u32,
     /// The received DATA bytes that have not yet been converted to credit for a control frame.
     uncredited_data_bytes: usize,
     /// The bytes of replies to control frames that have not been written yet.
-    pending_reply_bytes: usize,
+    unsent_control_reply_bytes: usize,
 }
 
 impl FrameMeter {
     pub(crate) fn new() -> Self {
         Self {
-            skip_bytes: PREFACE_BYTES,
+            bytes_until_next_frame: PREFACE_BYTES,
             ..Self::default()
         }
     }
@@ -93,22 +93,22 @@ impl FrameMeter {
         let mut rest = bytes;
         while !rest.is_empty() {
             let at = bytes.len() - rest.len();
-            let (skipped, after) = rest.split_at(self.skip_bytes.min(rest.len()));
+            let (skipped, after) = rest.split_at(self.bytes_until_next_frame.min(rest.len()));
             if self.is_in_settings()
                 && let Err(error) = self.read_settings(skipped)
             {
                 return (at, Err(error));
             }
-            self.skip_bytes -= skipped.len();
-            let (part, after) = after.split_at(after.len().min(HEADER_BYTES - self.head_filled));
+            self.bytes_until_next_frame -= skipped.len();
+            let (part, after) = after.split_at(after.len().min(HEADER_BYTES - self.header_bytes_read));
             for byte in part {
-                if let Some(slot) = self.head.get_mut(self.head_filled) {
+                if let Some(slot) = self.frame_header.get_mut(self.header_bytes_read) {
                     *slot = *byte;
                 }
-                self.head_filled += 1;
+                self.header_bytes_read += 1;
             }
-            if self.head_filled == HEADER_BYTES {
-                self.head_filled = 0;
+            if self.header_bytes_read == HEADER_BYTES {
+                self.header_bytes_read = 0;
                 if let Err(error) = self.check_frame(debt) {
                     return (bytes.len() - rest.len() + skipped.len(), Err(error));
                 }
@@ -121,8 +121,8 @@ impl FrameMeter {
     /// Records a write of `bytes` bytes. Output reduces `debt`, except for replies to control frames. Returns the number of
     /// bytes that are such replies.
     pub(crate) fn record_write(&mut self, bytes: usize, debt: &mut u32) -> usize {
-        let replies = bytes.min(self.pending_reply_bytes);
-        self.pending_reply_bytes -= replies;
+        let replies = bytes.min(self.unsent_control_reply_bytes);
+        self.unsent_control_reply_bytes -= replies;
         let useful = bytes - replies;
         if useful > 0 {
             let refund = u32::try_from(useful / 1024).unwrap_or(u32::MAX).saturating_add(2);
@@ -133,13 +133,13 @@ impl FrameMeter {
 
     /// Grants credit for the control frames that the client may send in response to `frames` DATA frames.
     pub(crate) fn record_data_frames(&mut self, frames: u32) {
-        let earned = frames.saturating_mul(CONTROL_FRAMES_PER_DATA);
+        let earned = frames.saturating_mul(CONTROL_CREDIT_PER_DATA_FRAME);
         self.control_frame_credit = self.control_frame_credit.saturating_add(earned);
     }
 
     /// Returns the number of streams opened since the last call.
     pub(crate) fn take_opened_streams(&mut self) -> u32 {
-        std::mem::take(&mut self.opened_streams)
+        std::mem::take(&mut self.opened_stream_count)
     }
 
     fn count_control_frame(&mut self, debt: &mut u32) {
@@ -150,7 +150,7 @@ impl FrameMeter {
     }
 
     /// Returns the GOAWAY frame that reports `error` to the client (RFC 9113 §6.8).
-    pub(crate) fn goaway(&self, error: FrameViolation) -> [u8; GOAWAY_BYTES] {
+    pub(crate) fn encode_goaway(&self, error: FrameViolation) -> [u8; GOAWAY_BYTES] {
         let mut frame = [0; GOAWAY_BYTES];
         let (head, payload) = frame.split_at_mut(HEADER_BYTES);
         head.copy_from_slice(&[0, 0, 8, 7, 0, 0, 0, 0, 0]);
@@ -163,21 +163,21 @@ impl FrameMeter {
     /// Returns whether the bytes being skipped are a SETTINGS payload. The preface precedes any frame header, so it never
     /// matches.
     fn is_in_settings(&self) -> bool {
-        let [.., kind, _, _, _, _, _] = self.head;
-        self.head_filled == 0 && kind == SETTINGS
+        let [.., kind, _, _, _, _, _] = self.frame_header;
+        self.header_bytes_read == 0 && kind == SETTINGS
     }
 
     fn read_settings(&mut self, payload: &[u8]) -> Result<(), FrameViolation> {
-        const INITIAL_WINDOW_SIZE: [u8; 2] = [0, 4];
+        const INITIAL_WINDOW_SETTING_ID: [u8; 2] = [0, 4];
         for byte in payload {
-            if let Some(slot) = self.setting.get_mut(self.setting_filled) {
+            if let Some(slot) = self.setting_buffer.get_mut(self.setting_bytes_read) {
                 *slot = *byte;
             }
-            self.setting_filled += 1;
-            if self.setting_filled == SETTING_BYTES {
-                self.setting_filled = 0;
-                let [a, b, high, ..] = self.setting;
-                if [a, b] == INITIAL_WINDOW_SIZE && high >= 0x80 {
+            self.setting_bytes_read += 1;
+            if self.setting_bytes_read == SETTING_BYTES {
+                self.setting_bytes_read = 0;
+                let [a, b, high, ..] = self.setting_buffer;
+                if [a, b] == INITIAL_WINDOW_SETTING_ID && high >= 0x80 {
                     return Err(FrameViolation::FlowControl);
                 }
             }
@@ -189,10 +189,10 @@ impl FrameMeter {
         const ACK: u8 = 1;
         const END_STREAM: u8 = 1;
         const END_HEADERS: u8 = 4;
-        let [l0, l1, l2, kind, flags, s0, s1, s2, s3] = self.head;
-        self.skip_bytes = usize::from(l0) << 16 | usize::from(l1) << 8 | usize::from(l2);
-        self.setting_filled = 0;
-        if !is_valid_length(kind, flags & ACK != 0, self.skip_bytes) {
+        let [l0, l1, l2, kind, flags, s0, s1, s2, s3] = self.frame_header;
+        self.bytes_until_next_frame = usize::from(l0) << 16 | usize::from(l1) << 8 | usize::from(l2);
+        self.setting_bytes_read = 0;
+        if !is_valid_length(kind, flags & ACK != 0, self.bytes_until_next_frame) {
             return Err(FrameViolation::FrameSize);
         }
         let stream = u32::from_be_bytes([s0 & 0x7f, s1, s2, s3]);
@@ -205,15 +205,15 @@ impl FrameMeter {
         }
         match kind {
             // An empty DATA frame without END_STREAM counts as a control frame.
-            DATA if self.skip_bytes > 0 || flags & END_STREAM != 0 => {
-                let bytes = self.uncredited_data_bytes + self.skip_bytes;
-                self.uncredited_data_bytes = bytes % BYTES_PER_CONTROL_FRAME;
-                let refund = u32::try_from(bytes / BYTES_PER_CONTROL_FRAME).unwrap_or(0);
+            DATA if self.bytes_until_next_frame > 0 || flags & END_STREAM != 0 => {
+                let bytes = self.uncredited_data_bytes + self.bytes_until_next_frame;
+                self.uncredited_data_bytes = bytes % DATA_BYTES_PER_CONTROL_CREDIT;
+                let refund = u32::try_from(bytes / DATA_BYTES_PER_CONTROL_CREDIT).unwrap_or(0);
                 *debt = debt.saturating_sub(refund);
             }
             HEADERS if is_new => {
-                *debt = debt.saturating_sub(CONTROL_FRAMES_PER_REQUEST);
-                self.opened_streams += 1;
+                *debt = debt.saturating_sub(CONTROL_FRAME_CREDIT_PER_REQUEST);
+                self.opened_stream_count += 1;
                 // For its RST_STREAM and trailers, which may follow long after and together with those of other streams.
                 self.control_frame_credit = self.control_frame_credit.saturating_add(2);
             }
@@ -221,12 +221,12 @@ impl FrameMeter {
             SETTINGS | PING => {
                 self.count_control_frame(debt);
                 if flags & ACK == 0 {
-                    self.pending_reply_bytes += HEADER_BYTES + if kind == PING { 8 } else { 0 };
+                    self.unsent_control_reply_bytes += HEADER_BYTES + if kind == PING { 8 } else { 0 };
                 }
             }
             _ => self.count_control_frame(debt),
         }
-        if *debt > CONTROL_FRAME_DEBT_MAX {
+        if *debt > CONTROL_FLOOD_COUNT_MAX {
             return Err(FrameViolation::Flood);
         }
         Ok(())
@@ -263,7 +263,7 @@ fn is_valid_length(kind: u8, is_ack: bool, bytes: usize) -> bool {
 mod tests {
     use super::*;
 
-    fn frame(kind: u8, flags: u8, payload: usize) -> Vec<u8> {
+    fn encode_frame(kind: u8, flags: u8, payload: usize) -> Vec<u8> {
         let length = u32::try_from(payload).unwrap().to_be_bytes();
         let mut frame = vec![length[1], length[2], length[3], kind, flags, 0, 0, 0, 1];
         frame.resize(HEADER_BYTES + payload, 0);
@@ -271,7 +271,7 @@ mod tests {
     }
 
     /// Gives each HEADERS in `bytes` the next stream, and other frames the last one.
-    fn assign_streams(mut bytes: &mut [u8], stream: &mut u32) {
+    fn assign_stream_ids(mut bytes: &mut [u8], stream: &mut u32) {
         while let [l0, l1, l2, kind, _, s0, s1, s2, s3, rest @ ..] = bytes {
             *stream += if *kind == HEADERS { 2 } else { 0 };
             [*s0, *s1, *s2, *s3] = stream.to_be_bytes();
@@ -281,13 +281,13 @@ mod tests {
     }
 
     /// Returns how many copies of `frame`, each preceded by `before`, are accepted; at most 5,000.
-    fn count_accepted(before: &[u8], frame: &[u8], written: usize) -> usize {
+    fn count_accepted_frames(before: &[u8], frame: &[u8], written: usize) -> usize {
         let (mut meter, mut debt, mut stream) = (FrameMeter::new(), 0, 1);
         let (mut before, mut frame) = (before.to_vec(), frame.to_vec());
         meter.inspect(&[0; PREFACE_BYTES], &mut debt).1.unwrap();
         let one = |_: &usize| {
-            assign_streams(&mut before, &mut stream);
-            assign_streams(&mut frame, &mut stream);
+            assign_stream_ids(&mut before, &mut stream);
+            assign_stream_ids(&mut frame, &mut stream);
             let read = meter.inspect(&before, &mut debt).1;
             let read = read.and_then(|()| meter.inspect(&frame, &mut debt).1);
             meter.record_write(written, &mut debt);
@@ -298,49 +298,61 @@ mod tests {
 
     #[test]
     fn frames_that_bring_nothing_are_bounded_and_those_of_a_used_connection_are_not() {
-        let headers = frame(1, 5, 20);
+        let headers = encode_frame(1, 5, 20);
         // PING, answered each time: the answers are no use of the connection.
-        assert_eq!(count_accepted(&[], &frame(6, 0, 8), 17), 1000);
-        assert_eq!(count_accepted(&[], &frame(4, 0, 0), 9), 1000);
-        assert_eq!(count_accepted(&[], &frame(2, 0, 5), 0), 1000);
-        assert_eq!(count_accepted(&[], &frame(0, 0, 0), 0), 1000);
-        assert_eq!(count_accepted(&[], &frame(0xfa, 0, 100), 0), 1000);
+        assert_eq!(count_accepted_frames(&[], &encode_frame(6, 0, 8), 17), 1000);
+        assert_eq!(count_accepted_frames(&[], &encode_frame(4, 0, 0), 9), 1000);
+        assert_eq!(count_accepted_frames(&[], &encode_frame(2, 0, 5), 0), 1000);
+        assert_eq!(count_accepted_frames(&[], &encode_frame(0, 0, 0), 0), 1000);
+        assert_eq!(count_accepted_frames(&[], &encode_frame(0xfa, 0, 100), 0), 1000);
         // Resets without streams. Streams without a response are limited in `http2`.
-        assert_eq!(count_accepted(&[], &frame(3, 0, 4), 0), 1000);
-        assert_eq!(count_accepted(&headers, &frame(3, 0, 4), 0), 5000);
+        assert_eq!(count_accepted_frames(&[], &encode_frame(3, 0, 4), 0), 1000);
+        assert_eq!(count_accepted_frames(&headers, &encode_frame(3, 0, 4), 0), 5000);
         // A download, with two window updates for each frame; requests, each with pings.
-        assert_eq!(count_accepted(&frame(8, 0, 4), &frame(8, 0, 4), 16 * 1024), 5000);
-        assert_eq!(count_accepted(&headers, &frame(6, 0, 8).repeat(9), 9 * 17), 5000);
+        assert_eq!(
+            count_accepted_frames(&encode_frame(8, 0, 4), &encode_frame(8, 0, 4), 16 * 1024),
+            5000
+        );
+        assert_eq!(
+            count_accepted_frames(&headers, &encode_frame(6, 0, 8).repeat(9), 9 * 17),
+            5000
+        );
         // Bodies, and the end of one.
-        assert_eq!(count_accepted(&[], &frame(0, 0, 10), 0), 5000);
-        assert_eq!(count_accepted(&[], &frame(0, 1, 0), 0), 5000);
+        assert_eq!(count_accepted_frames(&[], &encode_frame(0, 0, 10), 0), 5000);
+        assert_eq!(count_accepted_frames(&[], &encode_frame(0, 1, 0), 0), 5000);
     }
 
     #[test]
     fn received_data_allows_pings_by_its_bytes_and_not_by_its_frames() {
-        let ping = frame(PING, 0, 8);
-        assert_eq!(count_accepted(&frame(DATA, 0, 1), &ping, 17), 1000);
-        assert_eq!(count_accepted(&frame(DATA, 1, 0), &ping, 17), 1000);
-        assert_eq!(count_accepted(&frame(DATA, 0, 1024), &ping, 17), 5000);
-        assert_eq!(count_accepted(&frame(DATA, 0, 128).repeat(8), &ping, 17), 5000);
+        let ping = encode_frame(PING, 0, 8);
+        assert_eq!(count_accepted_frames(&encode_frame(DATA, 0, 1), &ping, 17), 1000);
+        assert_eq!(count_accepted_frames(&encode_frame(DATA, 1, 0), &ping, 17), 1000);
+        assert_eq!(
+            count_accepted_frames(&encode_frame(DATA, 0, 1024), &ping, 17),
+            5000
+        );
+        assert_eq!(
+            count_accepted_frames(&encode_frame(DATA, 0, 128).repeat(8), &ping, 17),
+            5000
+        );
     }
 
     #[test]
     fn sent_data_frames_allow_their_answers_however_late_these_arrive() {
         let (mut meter, mut debt) = (FrameMeter::new(), 0);
         meter.record_data_frames(2000);
-        let reply_bytes = [frame(8, 0, 4).repeat(3), frame(6, 0, 8)].concat();
+        let reply_bytes = [encode_frame(8, 0, 4).repeat(3), encode_frame(6, 0, 8)].concat();
         let bytes = [vec![0; PREFACE_BYTES], reply_bytes.repeat(2250)].concat();
         assert_eq!(meter.inspect(&bytes, &mut debt).1, Ok(()));
         assert_eq!(
-            meter.inspect(&frame(8, 0, 4), &mut debt).1,
+            meter.inspect(&encode_frame(8, 0, 4), &mut debt).1,
             Err(FrameViolation::Flood)
         );
     }
 
     #[test]
     fn where_reads_split_does_not_matter() {
-        let bytes = [vec![0; PREFACE_BYTES], frame(6, 0, 8).repeat(1001)].concat();
+        let bytes = [vec![0; PREFACE_BYTES], encode_frame(6, 0, 8).repeat(1001)].concat();
         for size in [1, 7, 9, 17, 1000] {
             let (mut meter, mut debt) = (FrameMeter::new(), 0);
             let mut pieces = bytes.chunks(size);
@@ -351,29 +363,29 @@ mod tests {
 
     #[test]
     fn a_frame_that_no_client_may_send_ends_the_connection_before_it_passes() {
-        let settings = |id: u8, high: u8| [frame(4, 0, 0), vec![0, id, high, 0, 0, 0]].concat();
+        let settings = |id: u8, high: u8| [encode_frame(4, 0, 0), vec![0, id, high, 0, 0, 0]].concat();
         let mut window = settings(4, 0x80);
         window[2] = 6;
         let mut largest = settings(4, 0x7f);
         largest[2] = 6;
         for (bytes, accepted, expected) in [
-            (frame(6, 0, 7), 0, Err(FrameViolation::FrameSize)),
-            (frame(2, 0, 4), 0, Err(FrameViolation::FrameSize)),
-            (frame(3, 0, 5), 0, Err(FrameViolation::FrameSize)),
-            (frame(4, 0, 5), 0, Err(FrameViolation::FrameSize)),
-            (frame(4, 1, 6), 0, Err(FrameViolation::FrameSize)),
-            (frame(8, 0, 3), 0, Err(FrameViolation::FrameSize)),
-            (frame(5, 4, 10), 0, Err(FrameViolation::Protocol)),
-            (frame(0, 0, 10), 0, Err(FrameViolation::StreamClosed)),
-            (frame(1, 5, 10), 0, Err(FrameViolation::StreamClosed)),
+            (encode_frame(6, 0, 7), 0, Err(FrameViolation::FrameSize)),
+            (encode_frame(2, 0, 4), 0, Err(FrameViolation::FrameSize)),
+            (encode_frame(3, 0, 5), 0, Err(FrameViolation::FrameSize)),
+            (encode_frame(4, 0, 5), 0, Err(FrameViolation::FrameSize)),
+            (encode_frame(4, 1, 6), 0, Err(FrameViolation::FrameSize)),
+            (encode_frame(8, 0, 3), 0, Err(FrameViolation::FrameSize)),
+            (encode_frame(5, 4, 10), 0, Err(FrameViolation::Protocol)),
+            (encode_frame(0, 0, 10), 0, Err(FrameViolation::StreamClosed)),
+            (encode_frame(1, 5, 10), 0, Err(FrameViolation::StreamClosed)),
             (window, HEADER_BYTES, Err(FrameViolation::FlowControl)),
             (largest.clone(), largest.len(), Ok(())),
         ] {
             let (mut meter, mut debt) = (FrameMeter::new(), 0);
-            let opening = [vec![0; PREFACE_BYTES], frame(1, 5, 3)].concat();
+            let opening = [vec![0; PREFACE_BYTES], encode_frame(1, 5, 3)].concat();
             let (pass, result) = meter.inspect(&[opening.clone(), bytes].concat(), &mut debt);
             assert_eq!((pass - opening.len(), result), (accepted, expected));
-            let goaway = meter.goaway(FrameViolation::FrameSize);
+            let goaway = meter.encode_goaway(FrameViolation::FrameSize);
             assert_eq!(goaway, [0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 6]);
         }
     }

@@ -33,16 +33,16 @@ use super::preface::PrefixedStream;
 use crate::connection::io_state::ConnectionIo;
 use crate::connection::{Connection, Signal};
 use crate::protocol::http2::{
-    BudgetedIo, DATA_FRAME_BUDGET, RESET_STREAMS_MAX, RecvBodies, SEND_BUFFER_BYTES,
+    BUFFERED_DATA_FRAME_BUDGET, BudgetedIo, ConnectionRecvBodies, RESET_STREAMS_MAX, SEND_BUFFER_BYTES,
 };
-use cork::Cork;
+use cork::CorkedIo;
 use frame_guard::FrameGuard;
 use upload_window::UploadWindow;
 
 /// The maximum number of concurrent streams per connection: the minimum that RFC 9113 §6.5.2 recommends.
 const STREAMS_MAX: u32 = 100;
 /// The stream window in bytes, which bounds the request body data that waits for the upstream. It allows 5 MB/s at 50 ms.
-const UPLOAD_WINDOW: u32 = 256 << 10;
+const UPLOAD_WINDOW_BYTES: u32 = 256 << 10;
 /// Streams without a response at which a connection is closed gracefully. A client that cancels this fast keeps its other
 /// streams and reconnects. The count covers Rapid Reset (CVE-2023-44487) and MadeYouReset (CVE-2025-8671) alike.
 const UNANSWERED_STREAMS_SOFT_MAX: u32 = 300;
@@ -58,7 +58,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// exceeds a round trip, so requests that were already sent are served (RFC 9113 §6.8).
 const GOAWAY_GRACE: Duration = Duration::from_secs(1);
 
-type Io = BudgetedIo<FrameGuard<Cork<PrefixedStream>>>;
+type Io = BudgetedIo<FrameGuard<CorkedIo<PrefixedStream>>>;
 
 /// How a connection ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -72,8 +72,8 @@ pub(crate) enum Shutdown {
 pub(crate) struct Http2Connection {
     connection: Rc<Connection>,
     state: State,
-    cork: Cork<PrefixedStream>,
-    request_bodies: Rc<RecvBodies>,
+    cork: CorkedIo<PrefixedStream>,
+    request_bodies: Rc<ConnectionRecvBodies>,
     upload_window: UploadWindow,
     /// While draining, the deadline after which a connection without open streams is closed.
     drain_timer: Option<Pin<Box<Sleep>>>,
@@ -87,19 +87,19 @@ enum State {
 impl Http2Connection {
     /// Creates a server for `connection` on `io`. It keeps the limits of `config` for its lifetime.
     pub(crate) fn new(connection: &Rc<Connection>, io: PrefixedStream, config: &ProxyConfig) -> Self {
-        let cork = Cork::new(io);
+        let cork = CorkedIo::new(io);
         let io = FrameGuard::new(cork.clone(), Arc::clone(connection.io_state()));
-        let inflows = Rc::<RecvBodies>::default();
+        let inflows = Rc::<ConnectionRecvBodies>::default();
         let window = UploadWindow::new(connection);
         let handshake = Builder::new()
-            .initial_window_size(UPLOAD_WINDOW)
+            .initial_window_size(UPLOAD_WINDOW_BYTES)
             .initial_connection_window_size(window.bytes())
             .max_concurrent_streams(STREAMS_MAX)
-            .max_header_list_size(header_list_max(config))
+            .max_header_list_size(header_list_bytes_max(config))
             .max_local_error_reset_streams(Some(STREAM_ERRORS_MAX))
             .max_pending_accept_reset_streams(UNANSWERED_STREAMS_MAX as usize)
             .max_concurrent_reset_streams(RESET_STREAMS_MAX)
-            .data_frame_budget(DATA_FRAME_BUDGET)
+            .data_frame_budget(BUFFERED_DATA_FRAME_BUDGET)
             .max_send_buffer_size(SEND_BUFFER_BYTES)
             .handshake(BudgetedIo::new(io, &inflows));
         Self {
@@ -130,7 +130,7 @@ impl Http2Connection {
 
 /// Returns h2's limit on the size of a header list. h2 rejects larger ones without an error message, log entry or metric, so
 /// the limit is twice Weir's. Sizes in between get the same response as over HTTP/1.
-fn header_list_max(config: &ProxyConfig) -> u32 {
+fn header_list_bytes_max(config: &ProxyConfig) -> u32 {
     u32::try_from(config.header_bytes_max.saturating_mul(2)).unwrap_or(u32::MAX)
 }
 
@@ -139,10 +139,10 @@ impl Future for Http2Connection {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Shutdown> {
         // Before h2 returns the credit of forwarded data, and after more was buffered.
-        self.resize_window();
+        self.resize_upload_window();
         let ended = self.poll_streams(cx);
-        self.request_bodies.end_poll();
-        self.resize_window();
+        self.request_bodies.finish_connection_poll();
+        self.resize_upload_window();
         // Even if h2 has ended the connection, write as much as the socket accepts.
         match self.cork.poll_send(cx) {
             Poll::Ready(Err(_)) => Poll::Ready(Shutdown::Abrupt),
@@ -152,7 +152,7 @@ impl Future for Http2Connection {
 }
 
 impl Http2Connection {
-    fn resize_window(&mut self) {
+    fn resize_upload_window(&mut self) {
         if let State::Open(http, _) = &mut self.state
             && let Some(bytes) = self.upload_window.resize(&self.request_bodies)
         {
@@ -176,7 +176,7 @@ impl Http2Connection {
                 }
                 State::Open(http, keep_alive) => match http.poll_accept(cx) {
                     Poll::Ready(Some(Ok((request, respond)))) => {
-                        stream::spawn(&self.connection, &self.request_bodies, request, respond);
+                        stream::spawn_stream_task(&self.connection, &self.request_bodies, request, respond);
                     }
                     // h2 has sent the reason, if it could.
                     Poll::Ready(Some(Err(_))) => return Poll::Ready(Shutdown::Abrupt),
@@ -191,7 +191,7 @@ impl Http2Connection {
                             return Poll::Ready(Shutdown::Abrupt);
                         }
                         if unanswered > UNANSWERED_STREAMS_SOFT_MAX {
-                            self.connection.signal(Signal::WindDown);
+                            self.connection.signal(Signal::DiscourageReuse);
                         }
                         if let Some(drain_timer) = &mut self.drain_timer
                             && drain_timer.as_mut().poll(cx).is_ready()
@@ -239,8 +239,8 @@ impl KeepAlive {
                 self.timer.set(sleep(PING_INTERVAL));
             }
             ready!(self.timer.as_mut().poll(cx));
-            let has_read =
-                std::mem::replace(&mut self.reads_at_timer_start, io_state.reads()) != io_state.reads();
+            let has_read = std::mem::replace(&mut self.reads_at_timer_start, io_state.read_count())
+                != io_state.read_count();
             // A ping would queue behind unread output, which has its own timeout.
             if has_read || io_state.is_write_blocked() {
                 self.timer.set(sleep(PING_INTERVAL));

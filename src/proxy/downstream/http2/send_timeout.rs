@@ -14,7 +14,7 @@ use crate::connection::timeouts::bytes_at_rate;
 use crate::protocol::http2::SendTimer;
 
 /// The default maximum frame size (RFC 9113 §4.2).
-const FRAME_BYTES: usize = 16 << 10;
+const DEFAULT_FRAME_BYTES_MAX: usize = 16 << 10;
 
 /// Expires when a stream was blocked for `send_timeout` in total while its connection stayed below `send_rate_min`.
 ///
@@ -30,9 +30,9 @@ struct RateInterval {
     timer: Pin<Box<Sleep>>,
     /// The time that was left when the stream became unblocked; `None` while it is blocked.
     remaining: Option<Duration>,
-    /// The minimum number of bytes that the client must acknowledge in this interval, beyond `acked_at_start`.
+    /// The minimum number of bytes that the client must acknowledge in this interval, beyond `acked_bytes_at_start`.
     bytes_min: u64,
-    acked_at_start: u64,
+    acked_bytes_at_start: u64,
 }
 
 impl<'c> SendTimeout<'c> {
@@ -53,7 +53,7 @@ impl RateInterval {
             timer: Box::pin(sleep(config.send_timeout)),
             remaining: None,
             bytes_min: bytes_at_rate(config.send_rate_min, config.send_timeout),
-            acked_at_start: connection.io_state().acked_bytes(),
+            acked_bytes_at_start: connection.io_state().acked_bytes(),
         }
     }
 }
@@ -69,7 +69,7 @@ impl SendTimer for &mut SendTimeout<'_> {
                 interval.timer.as_mut().reset(Instant::now() + left);
             }
             ready!(interval.timer.as_mut().poll(cx));
-            let acked = io_state.acked_bytes().wrapping_sub(interval.acked_at_start);
+            let acked = io_state.acked_bytes().wrapping_sub(interval.acked_bytes_at_start);
             // A full socket blocks all streams, and the connection's timeout covers that.
             if acked < interval.bytes_min && !io_state.is_write_blocked() {
                 self.has_expired = true;
@@ -80,7 +80,7 @@ impl SendTimer for &mut SendTimeout<'_> {
     }
 
     fn record_sent(&mut self, bytes: usize) {
-        let frames = u32::try_from(bytes.div_ceil(FRAME_BYTES)).unwrap_or(u32::MAX);
+        let frames = u32::try_from(bytes.div_ceil(DEFAULT_FRAME_BYTES_MAX)).unwrap_or(u32::MAX);
         self.connection.io_state().count_data_frames(frames);
         if let Some(RateInterval { timer, remaining, .. }) = &mut self.interval {
             remaining.get_or_insert_with(|| timer.deadline().saturating_duration_since(Instant::now()));

@@ -21,17 +21,17 @@ use crate::protocol::body::{Http2Body, InboundBody};
 use crate::protocol::headers::expect::has_expect_continue;
 use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 use crate::protocol::http1::target;
-use crate::protocol::http2::{BodySender, RecvBodies, Responder, SendTimer, reset_reason};
+use crate::protocol::http2::{BodySender, ConnectionRecvBodies, Responder, SendTimer, reset_reason};
 use crate::runtime::deferred::BoxedFuture;
 
 /// The maximum size of an error response that is buffered before it is sent, because its status may make the client abort its
 /// upload.
-const BUFFERED_ERROR_BYTES_MAX: u64 = 64 << 10;
+const BUFFERED_ERROR_BODY_BYTES_MAX: u64 = 64 << 10;
 
 /// Spawns a task that serves `request`, and registers its body with `inflows`.
-pub(crate) fn spawn(
+pub(crate) fn spawn_stream_task(
     connection: &Rc<Connection>,
-    inflows: &Rc<RecvBodies>,
+    inflows: &Rc<ConnectionRecvBodies>,
     request: Request<RecvStream>,
     mut respond: SendResponse<Bytes>,
 ) {
@@ -45,7 +45,7 @@ pub(crate) fn spawn(
     let reply = Arc::new(Responder::new(respond));
     let (mut head, frames) = request.into_parts();
     // For HTTP/1, the request reader does this.
-    target::encode(&mut head.uri);
+    target::percent_encode_uri(&mut head.uri);
     let length = head.headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
     let expects_100 = has_expect_continue(&head.headers);
@@ -120,8 +120,8 @@ async fn respond(
         return Ok(());
     }
     let mut timeout = SendTimeout::new(connection);
-    let sent = send(BodySender::new(stream, &mut timeout), ready, body).await;
-    if timeout.has_expired && connection.in_flight() == 1 {
+    let sent = send_body(BodySender::new(stream, &mut timeout), ready, body).await;
+    if timeout.has_expired && connection.requests_in_flight() == 1 {
         // The client reads nothing at all, so its connection is not kept for another `keep_alive_timeout`.
         connection.signal(Signal::Drain);
     }
@@ -136,7 +136,7 @@ async fn buffer_body(mut body: Pin<&mut ResponseBody>, reply: &Responder) -> Opt
     let is_short = body
         .size_hint()
         .exact()
-        .is_some_and(|bytes| bytes <= BUFFERED_ERROR_BYTES_MAX);
+        .is_some_and(|bytes| bytes <= BUFFERED_ERROR_BODY_BYTES_MAX);
     while is_short && !body.is_end_stream() {
         let next = poll_fn(|cx| match body.as_mut().poll_frame(cx) {
             Poll::Ready(next) => Poll::Ready(Some(next)),
@@ -153,7 +153,7 @@ async fn buffer_body(mut body: Pin<&mut ResponseBody>, reply: &Responder) -> Opt
 }
 
 /// Sends the `ready` frames and then the rest of `body`.
-async fn send(
+async fn send_body(
     mut outflow: BodySender<impl SendTimer>,
     mut ready: VecDeque<FrameResult>,
     body: Pin<&mut ResponseBody>,

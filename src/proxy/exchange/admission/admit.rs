@@ -40,15 +40,15 @@ pub(crate) fn admit<'r, 'c>(
     let admitted = match try_admit(&authed, destination, limits) {
         Ok(ControlFlow::Continue(undecided)) => {
             return ready_later(async move {
-                let admitted = finish(&authed, destination, undecided, limits).await;
-                debug_events::limit_decision(context, limits);
+                let admitted = finish_admission(&authed, destination, undecided, limits).await;
+                debug_events::log_decision_if_enabled(context, limits);
                 admitted
             });
         }
-        Ok(ControlFlow::Break(step)) => target(&authed, step),
+        Ok(ControlFlow::Break(step)) => resolve_forward_target(&authed, step),
         Err(reply) => Err(reply),
     };
-    debug_events::limit_decision(context, limits);
+    debug_events::log_decision_if_enabled(context, limits);
     ready_now(admitted)
 }
 
@@ -64,8 +64,8 @@ fn try_admit<'c>(
     }
     let (context, shared) = (routed.context, routed.context.shared());
     let host = normalize_host(routed.host);
-    let subject = subject(authed, destination, &host);
-    let charges = limits.charges(context, plan, &subject)?;
+    let subject = request_attrs(authed, destination, &host);
+    let charges = limits.build_charges(context, plan, &subject)?;
     if let Some(rules) = plan.quota_rules() {
         let body = quota::usage_json(authed, &subject, rules);
         return Err(LocalReply::Route(Box::new(DirectResponse::private_json(body))));
@@ -79,7 +79,7 @@ fn try_admit<'c>(
     let step = routed.action(destination)?;
     let mut pending = None;
     if plan.is_enforced_at_fixed_cost() {
-        match shared.decider().attempt(&charges, now) {
+        match shared.decider().try_decide(&charges, now) {
             AttemptResult::Decided(decision) => {
                 limits.record_decision(context, decision, &charges, plan, &subject)?;
                 return Ok(ControlFlow::Break(step));
@@ -94,7 +94,7 @@ fn try_admit<'c>(
     }))
 }
 
-async fn finish<'c>(
+async fn finish_admission<'c>(
     authed: &AuthenticatedRequest<'_, 'c>,
     destination: &'c Destination,
     undecided: PendingAdmission<'c>,
@@ -104,29 +104,33 @@ async fn finish<'c>(
     let (context, request) = (routed.context, routed.request);
     let decision = match undecided.pending_decision {
         Some(pending) => wait(context, charges, pending, &mut limits.slots).await,
-        None => limits.decide_with_options(context, charges, plan, request).await,
+        None => {
+            limits
+                .decide_shadow_or_variable_cost(context, charges, plan, request)
+                .await
+        }
     };
     let host = normalize_host(routed.host);
-    let subject = subject(authed, destination, &host);
+    let subject = request_attrs(authed, destination, &host);
     limits.record_decision(context, decision, charges, plan, &subject)?;
-    target(authed, undecided.route_action)
+    resolve_forward_target(authed, undecided.route_action)
 }
 
 /// Returns the request attributes that rules use.
-fn subject<'a>(
+fn request_attrs<'a>(
     authed: &'a AuthenticatedRequest<'_, '_>,
     destination: &'a Destination,
     host: &'a str,
 ) -> RequestAttrs<'a> {
     RequestAttrs {
         caller: authed.caller.clone(),
-        model: authed.model,
+        llm_model: authed.llm_model,
         ..authed.routed.request_attrs(destination, host)
     }
 }
 
 /// Returns the target of an admitted request, or the response of its route.
-fn target<'c>(
+fn resolve_forward_target<'c>(
     authed: &AuthenticatedRequest<'_, 'c>,
     step: RouteOutcome<'c>,
 ) -> Result<ForwardTarget<'c>, LocalReply> {
@@ -153,7 +157,7 @@ fn target<'c>(
 
 /// Admits an authenticated request for `destination`.
 #[inline]
-pub(crate) fn dispatch<'r, 'c>(
+pub(crate) fn dispatch_admission<'r, 'c>(
     authed: AuthenticatedRequest<'r, 'c>,
     destination: &'c Destination,
     report: &'r mut RequestReport<'c>,

@@ -18,7 +18,7 @@ impl DeferredCharges {
     /// Moves out of `charges` those that reserve no hits and whose limits are not exhausted. The others go through the ordinary
     /// decision, which also handles denials, queues and bans.
     #[inline]
-    pub(crate) fn take_from(shared: &ProxyShared, charges: [&mut Charges; 2]) -> Option<Box<Self>> {
+    pub(crate) fn extract_deferrable(shared: &ProxyShared, charges: [&mut Charges; 2]) -> Option<Box<Self>> {
         if shared.deferred_cost_rules.is_empty() {
             return None;
         }
@@ -53,7 +53,7 @@ impl DeferredCharges {
     }
 
     /// Counts the `cost` of each charge regardless of its limit, and updates the `windows` of the decision.
-    pub(crate) fn settle(
+    pub(crate) fn count_final_costs(
         &self,
         shared: &ProxyShared,
         windows: &mut [WindowState],

@@ -32,7 +32,7 @@ fn find_charge(
 ) -> Option<Charge> {
     let shared = authed.routed.context.shared();
     let admit = |route: usize| authorize_route(authed, subject, route);
-    if rule.must_pass_all_routes && !rule.routes.iter().all(|(route, _)| admit(*route).is_some()) {
+    if rule.needs_access_to_all_routes && !rule.routes.iter().all(|(route, _)| admit(*route).is_some()) {
         return None;
     }
     for &(index, upstream) in &rule.routes {

@@ -1,7 +1,7 @@
 //! The rate limit state of one request: its decision, and the costs that depend on its response.
 //!
 //! Such a cost is reserved at admission, and corrected before the response is sent, so that the client's next request finds
-//! the count on any node. A [`Meter`] handles a cost in the response body. Shadow rules are decided last and separately, and
+//! the count on any node. A [`ResponseCostMeter`] handles a cost in the response body. Shadow rules are decided last and separately, and
 //! count only admitted requests.
 
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use std::sync::Arc;
 use http::{HeaderMap, Request, StatusCode};
 use smallvec::SmallVec;
 use weir_config::DenyReason;
-use weir_core::decide::headers::{HeaderSink as _, X_WEIR_DENIED, explanation, write_headers};
+use weir_core::decide::headers::{HeaderSink as _, X_WEIR_DENIED, denial_explanation, write_headers};
 use weir_core::decide::{Charge, Decision, DenialReason, Outcome, Reservation, SyncAction, WindowState};
-use weir_core::{DenialResponse, HeaderStyle, Hits, Identity, Money, UnixMillis};
+use weir_core::{DenialResponse, HeaderStyle, Hits, Identity, MicroDollars, UnixMillis};
 use weir_node::admission::Slots;
-use weir_node::{Announcement, AttemptResult, PendingDecision, WaitBudget};
+use weir_node::{AttemptResult, PendingDecision, PendingGossipFlush, WaitBudget};
 use weir_telemetry::clock::wall_clock;
 
 use super::deferred_cost::DeferredCharges;
@@ -23,13 +23,13 @@ use crate::local_reply::{LlmError, Rejection};
 use crate::protocol::body::InboundBody;
 use crate::protocol::headers::writer::HeaderWriter;
 use crate::rate_limit::charge::{ChargePlan, Charges, RequestAttrs};
-use crate::rate_limit::metering::{Estimate, ExchangeEnd, Meter};
+use crate::rate_limit::metering::{Estimate, ExchangeEnd, ResponseCostMeter};
 use crate::state::shared::ProxyShared;
-use crate::telemetry::access_log::{CountedClient, Denial, LimitDecision};
+use crate::telemetry::access_log::{Denial, LimitDecision, RateLimitIdentity};
 use crate::upstream::UpstreamError;
 
 /// The rule name that is reported for allow and deny lists that apply to all rules.
-const ALL_RULES: &str = weir_node::RuleCounters::ALL_RULES;
+const ALL_RULES_LABEL: &str = weir_node::RuleCounters::ALL_RULES_LABEL;
 
 /// The rate limit state of a request.
 #[derive(Default)]
@@ -37,27 +37,27 @@ pub(crate) struct RateLimitState<'c> {
     /// The decision, if any rule applies.
     pub(crate) decision: Option<Decision>,
     /// The rule that rejects the request regardless of its counts, and the reason.
-    rejection: Option<(&'c str, DenialReason)>,
+    rejecting_rule_and_reason: Option<(&'c str, DenialReason)>,
     /// The reservations for rules whose cost depends on the response's status or headers.
-    holds: Vec<Hold>,
+    holds: Vec<HeldHits>,
     deferred_charges: Option<Box<DeferredCharges>>,
     /// The reservations of rules with `hits.usage`, until the response body takes them over.
-    pub(crate) usage_meter: Option<Box<Meter>>,
+    pub(crate) usage_meter: Option<Box<ResponseCostMeter>>,
     /// The cost under each rule without `hits.usage`. Fixed costs are recorded only if they are logged.
     costs: SmallVec<[RuleCost; 2]>,
     /// The indices of the shadow rules that would have denied the request.
-    shadow_denials: SmallVec<[usize; 2]>,
+    shadow_denying_rules: SmallVec<[usize; 2]>,
     /// The count update that must be sent to peers before the response.
-    announcement: Option<Announcement>,
+    pending_count_announcement: Option<PendingGossipFlush>,
     /// Whether a log or a trace needs the client identity that the request was counted by.
-    should_record_client: bool,
-    counted_client: Option<Box<CountedClient>>,
+    should_log_client_identity: bool,
+    counted_client: Option<Box<RateLimitIdentity>>,
     /// The request's concurrency slots, until the response takes them over.
     pub(crate) slots: Slots,
 }
 
 /// Hits that are reserved until the response is known.
-struct Hold {
+struct HeldHits {
     reservation: Reservation,
     /// Whether the rule is enforced, so that its windows are part of the decision. False for shadow rules.
     is_enforced: bool,
@@ -66,16 +66,16 @@ struct Hold {
 /// The cost of an admitted request under the rule at index `rule`.
 struct RuleCost {
     rule: usize,
-    reserved: Hits,
-    charged: u64,
+    reserved_hits: Hits,
+    charged_hits: u64,
 }
 
 impl RuleCost {
     fn new(charge: &Charge) -> Self {
         Self {
             rule: charge.rule,
-            reserved: charge.hits,
-            charged: charge.hits.get().into(),
+            reserved_hits: charge.hits,
+            charged_hits: charge.hits.get().into(),
         }
     }
 }
@@ -87,7 +87,7 @@ pub(crate) async fn check(
     slots: &mut Slots,
     now: UnixMillis,
 ) -> Decision {
-    match context.shared().decider().attempt(charges, now) {
+    match context.shared().decider().try_decide(charges, now) {
         AttemptResult::Decided(decision) => decision,
         AttemptResult::Pending(pending) => wait(context, charges, pending, slots).await,
     }
@@ -113,7 +113,7 @@ impl<'c> RateLimitState<'c> {
     /// Creates the state of a request. With `records_client`, it records the counted client.
     pub(crate) fn new(records_client: bool) -> Self {
         Self {
-            should_record_client: records_client,
+            should_log_client_identity: records_client,
             ..Self::default()
         }
     }
@@ -122,7 +122,7 @@ impl<'c> RateLimitState<'c> {
     ///
     /// # Errors
     /// A rule, or a list for all rules, rejects the request.
-    pub(crate) fn charges(
+    pub(crate) fn build_charges(
         &mut self,
         context: &RequestContext<'c>,
         plan: &ChargePlan,
@@ -133,23 +133,23 @@ impl<'c> RateLimitState<'c> {
         let charges = plan.charges(subject, shared.hasher(), &mut shadowed);
         let charges = charges.map_err(|(barred, rule)| {
             let rule = rule.and_then(|index| shared.rules.get(index));
-            let rule = rule.map_or(ALL_RULES, |rule| rule.name.as_str());
+            let rule = rule.map_or(ALL_RULES_LABEL, |rule| rule.name.as_str());
             let reason = match barred {
                 DenyReason::Denylist => DenialReason::DenyList,
                 DenyReason::MissingKey => DenialReason::Unidentified,
             };
             shared.counters.record_rejected(rule, reason);
-            self.rejection = Some((rule, reason));
-            Rejection::AccessDenied(barred)
+            self.rejecting_rule_and_reason = Some((rule, reason));
+            Rejection::DeniedByRule(barred)
         })?;
         for rule in shadowed {
-            self.record_shadowed(shared, rule);
+            self.record_shadow_denial(shared, rule);
         }
         Ok(charges)
     }
 
     /// Decides `charges` that include shadow rules or variable costs.
-    pub(crate) async fn decide_with_options(
+    pub(crate) async fn decide_shadow_or_variable_cost(
         &mut self,
         context: &RequestContext<'c>,
         charges: &[Charge],
@@ -171,7 +171,7 @@ impl<'c> RateLimitState<'c> {
             let head = (request.method(), request.headers());
             let hits = shared.limiter().request_cost((rule, charge), route, head, now);
             let charge = Charge { hits, ..*charge };
-            if plan.tracks_clients() && shared.limiter().clients().is_metered(charge.rule) {
+            if plan.records_client_names() && shared.limiter().clients().is_rule_metered(charge.rule) {
                 let base = route.unwrap_or(rule.hits);
                 let cost = rule.options.hits.uncapped_cost(base, head.0, head.1);
                 let hits = cost.unwrap_or(hits).max(hits);
@@ -183,7 +183,7 @@ impl<'c> RateLimitState<'c> {
                 enforced.push(charge);
             }
         }
-        let deferred = DeferredCharges::take_from(shared, [&mut enforced, &mut shadows]);
+        let deferred = DeferredCharges::extract_deferrable(shared, [&mut enforced, &mut shadows]);
         let mut decision = check(context, &enforced, &mut self.slots, now).await;
         if decision.outcome == Outcome::Admitted {
             // The decision may have waited.
@@ -195,8 +195,8 @@ impl<'c> RateLimitState<'c> {
             if let Some(deferred) = deferred {
                 deferred.add_windows_to(&mut decision);
                 self.costs.extend(deferred.charges.iter().map(|charge| RuleCost {
-                    charged: 0,
-                    ..RuleCost::new(find_by_rule(&metered, charge).unwrap_or(charge))
+                    charged_hits: 0,
+                    ..RuleCost::new(find_same_rule_charge(&metered, charge).unwrap_or(charge))
                 }));
                 self.deferred_charges = Some(deferred);
             }
@@ -216,7 +216,7 @@ impl<'c> RateLimitState<'c> {
     ) {
         let shared = context.shared();
         let meter = |charge: &Charge, reservation: Option<&mut Reservation>| {
-            if let Some(charge) = find_by_rule(metered, charge) {
+            if let Some(charge) = find_same_rule_charge(metered, charge) {
                 let clients = shared.limiter().clients();
                 clients.record_usage(charge, decision, reservation, now);
             }
@@ -231,8 +231,13 @@ impl<'c> RateLimitState<'c> {
         };
         let mut by_headers = Charges::new();
         for charge in charges {
-            if shared.metering.reads_usage(charge.rule) {
-                let new = || Box::new(Meter::new(&shared.metering, context.connection.worker().index()));
+            if shared.metering.reads_llm_usage(charge.rule) {
+                let new = || {
+                    Box::new(ResponseCostMeter::new(
+                        &shared.metering,
+                        context.connection.worker().index(),
+                    ))
+                };
                 let usage_meter = self.usage_meter.get_or_insert_with(new);
                 usage_meter.add_hold(charge, reserve(&[*charge]));
                 continue;
@@ -246,7 +251,7 @@ impl<'c> RateLimitState<'c> {
             }
         }
         if !by_headers.is_empty() {
-            self.holds.push(Hold {
+            self.holds.push(HeldHits {
                 reservation: reserve(&by_headers),
                 is_enforced,
             });
@@ -271,27 +276,27 @@ impl<'c> RateLimitState<'c> {
         self.slots.add(permit, shared.gossip_waker());
         let is_admitted = decision.outcome == Outcome::Admitted;
         if !is_admitted {
-            self.record_shadowed(shared, charge.rule);
+            self.record_shadow_denial(shared, charge.rule);
         }
-        if is_admitted || find_by_rule(metered, charge).is_some() {
+        if is_admitted || find_same_rule_charge(metered, charge).is_some() {
             self.reserve_costs(context, (&[*charge], metered), &decision, false, now);
         }
         // A shadow rule never delays the response.
-        drop(shared.decider().announce(decision.due));
+        drop(shared.decider().start_gossip_flush(decision.due));
         decision.created
     }
 
     /// Records that the shadow rule at index `rule` would have denied the request.
-    pub(crate) fn record_shadowed(&mut self, shared: &ProxyShared, rule: usize) {
-        self.shadow_denials.push(rule);
-        shared.counters.record_shadowed(rule);
+    pub(crate) fn record_shadow_denial(&mut self, shared: &ProxyShared, rule: usize) {
+        self.shadow_denying_rules.push(rule);
+        shared.counters.record_shadow_denial(rule);
     }
 
     /// Records the cost of `charge` for a request that authentication rejected with `status`.
     pub(crate) fn record_auth_failure(&mut self, shared: &ProxyShared, charge: &Charge, status: StatusCode) {
         if let Some(rule) = shared.rules.get(charge.rule) {
             let (hits, mut cost) = (&rule.options.hits, RuleCost::new(charge));
-            cost.charged = hits.by_response(charge.hits, status, &HeaderMap::new());
+            cost.charged_hits = hits.by_response(charge.hits, status, &HeaderMap::new());
             self.costs.push(cost);
         }
     }
@@ -314,11 +319,11 @@ impl<'c> RateLimitState<'c> {
             let record = |charge: &Charge, identity: &Identity<'_>| names.record(charge.key, identity);
             plan.for_each_identity(charges, subject, record);
         };
-        self.announcement = shared.decider().announce(decision.due);
+        self.pending_count_announcement = shared.decider().start_gossip_flush(decision.due);
         if decision.created {
             record_names();
         }
-        if plan.tracks_clients() {
+        if plan.records_client_names() {
             let (clients, now) = (shared.limiter().clients(), wall_clock());
             plan.for_each_identity(charges, subject, |charge, identity| {
                 clients.track_client(charge.rule, charge.key, identity, now);
@@ -329,7 +334,7 @@ impl<'c> RateLimitState<'c> {
         }
         let worker = context.connection.worker().index();
         let decision = &*self.decision.insert(decision);
-        if self.should_record_client {
+        if self.should_log_client_identity {
             self.counted_client = counted_client(context, decision, charges, plan, subject);
             if plan.is_enforced_at_fixed_cost() && decision.outcome == Outcome::Admitted {
                 self.costs.extend(charges.iter().map(RuleCost::new));
@@ -353,29 +358,29 @@ impl<'c> RateLimitState<'c> {
 
     /// Counts the costs that depend on the status and headers of the response.
     #[inline]
-    pub(crate) fn settle(&mut self, context: &RequestContext<'c>, response: &ClientResponse) {
+    pub(crate) fn count_response_costs(&mut self, context: &RequestContext<'c>, response: &ClientResponse) {
         if self.needs_response_headers() {
             self.settle_holds(context, Some((response.status(), response.headers())));
         }
         if let Some(meter) = &mut self.usage_meter {
-            begin_response(meter, response);
+            begin_metering_response(meter, response);
         }
     }
 
     /// Counts the costs of a request whose client disconnected before the response.
     #[cold]
-    pub(crate) fn settle_on_disconnect(&mut self, context: &RequestContext<'c>) {
+    pub(crate) fn count_costs_on_disconnect(&mut self, context: &RequestContext<'c>) {
         if !self.holds.is_empty() {
             self.settle_holds(context, None);
         }
         if let Some(meter) = &mut self.usage_meter {
-            meter.settle(ExchangeEnd::Interrupted(Estimate::Disconnect));
+            meter.charge_final_cost(ExchangeEnd::Interrupted(Estimate::Disconnect));
         }
     }
 
     /// Returns the count update that the response must wait for. Normally it was sent during the wait for the upstream.
-    pub(crate) fn take_announcement(&mut self) -> Option<Announcement> {
-        self.announcement.take()
+    pub(crate) fn take_count_announcement(&mut self) -> Option<PendingGossipFlush> {
+        self.pending_count_announcement.take()
     }
 
     /// Settles the reserved and deferred costs. Without a `response`, each reservation is charged in full.
@@ -386,10 +391,10 @@ impl<'c> RateLimitState<'c> {
                 continue;
             };
             if let Some((status, headers)) = response {
-                cost.charged = hits.by_response(cost.reserved, status, headers);
+                cost.charged_hits = hits.by_response(cost.reserved_hits, status, headers);
             }
-            if let Some(counts) = shared.metering.counts(cost.rule, worker) {
-                counts.record_header_cost(cost.charged, hits, response);
+            if let Some(counts) = shared.metering.worker_cost_counts(cost.rule, worker) {
+                counts.record_header_cost(cost.charged_hits, hits, response);
             }
         }
         let mut action = SyncAction::No;
@@ -407,26 +412,26 @@ impl<'c> RateLimitState<'c> {
         if let (Some(deferred), Some(decision)) = (self.deferred_charges.take(), &mut self.decision) {
             let cost = |charge: &Charge| {
                 let found = self.costs.iter().find(|cost| cost.rule == charge.rule);
-                found.map_or(0, |cost| cost.charged)
+                found.map_or(0, |cost| cost.charged_hits)
             };
-            action = action.max(deferred.settle(shared, &mut decision.windows, cost));
+            action = action.max(deferred.count_final_costs(shared, &mut decision.windows, cost));
         }
-        if let Some(announcement) = shared.decider().announce(action) {
-            self.announcement = Some(announcement);
+        if let Some(announcement) = shared.decider().start_gossip_flush(action) {
+            self.pending_count_announcement = Some(announcement);
         }
     }
 
     /// Sets the rate limit headers of the response. Returns the decision, if there was one.
-    pub(crate) fn set_headers(
+    pub(crate) fn set_rate_limit_headers(
         &self,
         shared: &ProxyShared,
         fields: &mut HeaderWriter<'_>,
     ) -> Option<&Decision> {
         let settings = shared.config().limits.headers;
-        if let Some((rule, reason)) = self.rejection
+        if let Some((rule, reason)) = self.rejecting_rule_and_reason
             && settings.explains_denials
         {
-            fields.set(&X_WEIR_DENIED, &explanation(rule, None, reason));
+            fields.set(&X_WEIR_DENIED, &denial_explanation(rule, None, reason));
         }
         let decision = self.decision.as_ref()?;
         write_headers(decision, &shared.header_names, settings, fields);
@@ -447,7 +452,7 @@ impl<'c> RateLimitState<'c> {
                 headers.hidden || rule.options.headers.unwrap_or(headers.style) == HeaderStyle::None;
             let is_money = shared.metering.counts_money(state.rule);
             let amount = if is_money {
-                Money(state.limit).to_string()
+                MicroDollars(state.limit).to_string()
             } else {
                 state.limit.to_string()
             };
@@ -470,8 +475,8 @@ impl<'c> RateLimitState<'c> {
     }
 
     /// Returns the outcome for the access log, if any rule applies.
-    pub(crate) fn log_outcome(&self, shared: &ProxyShared) -> Option<LimitDecision> {
-        if let Some((rule, reason)) = self.rejection {
+    pub(crate) fn access_log_decision(&self, shared: &ProxyShared) -> Option<LimitDecision> {
+        if let Some((rule, reason)) = self.rejecting_rule_and_reason {
             return Some(LimitDecision::Denied(Denial {
                 rule: rule.to_owned(),
                 window: None,
@@ -492,26 +497,29 @@ impl<'c> RateLimitState<'c> {
     }
 
     /// Returns the client identity under the rule that denied the request, or else under the rule that is closest to its limit.
-    pub(crate) fn counted_client(&self) -> Option<CountedClient> {
+    pub(crate) fn counted_client(&self) -> Option<RateLimitIdentity> {
         self.counted_client.as_deref().cloned()
     }
 
     /// Returns the cost under each rule without `hits.usage`, by the rule's name.
     pub(crate) fn costs(&self, shared: &ProxyShared) -> Vec<(String, u64)> {
-        let named = |cost: &RuleCost| (rule_name(shared, cost.rule), cost.charged);
+        let named = |cost: &RuleCost| (rule_name(shared, cost.rule), cost.charged_hits);
         self.costs.iter().map(named).collect()
     }
 
     /// Returns the shadow rules that would have denied the request.
-    pub(crate) fn shadow_denials(&self, shared: &ProxyShared) -> Vec<String> {
-        let names = self.shadow_denials.iter().map(|index| rule_name(shared, *index));
+    pub(crate) fn shadow_denying_rules(&self, shared: &ProxyShared) -> Vec<String> {
+        let names = self
+            .shadow_denying_rules
+            .iter()
+            .map(|index| rule_name(shared, *index));
         names.collect()
     }
 }
 
 /// Passes the upstream's status and headers to `meter`. A response from Weir itself settles it.
 #[cold]
-fn begin_response(meter: &mut Meter, response: &ClientResponse) {
+fn begin_metering_response(meter: &mut ResponseCostMeter, response: &ClientResponse) {
     let ending = match &response.origin {
         ResponseOrigin::Upstream(_) => {
             let lines = &response.response.body().header_lines;
@@ -523,12 +531,12 @@ fn begin_response(meter: &mut Meter, response: &ClientResponse) {
         ResponseOrigin::Rejection(Rejection::Upstream(UpstreamError::ClientGone)) => {
             ExchangeEnd::Interrupted(Estimate::Disconnect)
         }
-        ResponseOrigin::Rejection(Rejection::Upstream(error)) if error.may_be_processed() => {
+        ResponseOrigin::Rejection(Rejection::Upstream(error)) if error.may_have_been_processed() => {
             ExchangeEnd::Interrupted(Estimate::Aborted)
         }
-        ResponseOrigin::Rejection(_) | ResponseOrigin::Route => ExchangeEnd::NotServed,
+        ResponseOrigin::Rejection(_) | ResponseOrigin::Route => ExchangeEnd::ModelNotReached,
     };
-    meter.settle(ending);
+    meter.charge_final_cost(ending);
 }
 
 /// Returns the client identity under the rule that denied the request, or else under the rule that is closest to its limit.
@@ -539,7 +547,7 @@ fn counted_client(
     charges: &[Charge],
     plan: &ChargePlan,
     subject: &RequestAttrs<'_>,
-) -> Option<Box<CountedClient>> {
+) -> Option<Box<RateLimitIdentity>> {
     let tightest = match decision.outcome {
         Outcome::Denied { window } => decision.windows.get(window),
         Outcome::Admitted => {
@@ -561,10 +569,10 @@ fn counted_client(
         }
     });
     let rule = rule_name(shared, index);
-    value.map(|value| Box::new(CountedClient { rule, value }))
+    value.map(|value| Box::new(RateLimitIdentity { rule, value }))
 }
 
-fn find_by_rule<'a>(charges: &'a [Charge], charge: &Charge) -> Option<&'a Charge> {
+fn find_same_rule_charge<'a>(charges: &'a [Charge], charge: &Charge) -> Option<&'a Charge> {
     charges.iter().find(|other| other.rule == charge.rule)
 }
 

@@ -54,7 +54,11 @@ struct Verifier {
 ///
 /// # Errors
 /// Its credentials are missing or wrong, or could not be verified in time.
-pub(crate) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAddr) -> Result<(), Rejection> {
+pub(crate) async fn check_basic_auth(
+    config: &BasicAuth,
+    headers: &HeaderMap,
+    client: IpAddr,
+) -> Result<(), Rejection> {
     let is_valid = match credentials(headers) {
         None => false,
         Some((name, password)) => match config.user(&name) {
@@ -130,7 +134,7 @@ impl Verifier {
             let _permit = permit;
             let is_valid = user.verify(&password);
             if is_valid {
-                self.cache(entry.as_ref());
+                self.cache_verified_password(entry.as_ref());
             }
             is_valid
         });
@@ -146,7 +150,7 @@ impl Verifier {
         &self.client_queues[self.queue_hasher.hash_one(network) as usize % CLIENT_QUEUE_COUNT]
     }
 
-    fn cache(&self, entry: &[u8]) {
+    fn cache_verified_password(&self, entry: &[u8]) {
         let mut verified = self.password_cache();
         if verified.len() >= CACHED_PASSWORDS_MAX {
             verified.clear();

@@ -18,7 +18,7 @@ pub(crate) struct AuthenticatedRequest<'r, 'c> {
     /// `None` if the route does not authenticate this request.
     pub(crate) caller: Option<Caller<'c>>,
     /// The requested model in lowercase, on a route with `llm`.
-    pub(crate) model: Option<&'r str>,
+    pub(crate) llm_model: Option<&'r str>,
 }
 
 /// Authenticates a request without waiting. Returns `None` if its token needs a key that is being fetched; the caller then uses
@@ -31,7 +31,7 @@ pub(crate) fn try_identify<'c>(
     let Some(authentication) = required_auth(routed) else {
         return Some(Ok(None));
     };
-    let verified = verify(routed, authentication);
+    let verified = verify_credentials(routed, authentication);
     (!needs_jwks(&verified)).then(|| authorize(routed, authentication, verified, report))
 }
 
@@ -46,10 +46,12 @@ pub(crate) async fn identify<'c>(
     let Some(authentication) = required_auth(routed) else {
         return Ok(None);
     };
-    let mut verified = verify(routed, authentication);
+    let mut verified = verify_credentials(routed, authentication);
     if needs_jwks(&verified) {
         let signals = routed.context.shared().jwks_signals();
-        verified = signals.retry(|| verify(routed, authentication), needs_jwks).await;
+        verified = signals
+            .retry(|| verify_credentials(routed, authentication), needs_jwks)
+            .await;
     }
     authorize(routed, authentication, verified, report)
 }
@@ -75,7 +77,7 @@ fn authorize<'c>(
         }
         report.record_token_rejection(reason);
     }
-    let on_found = |caller: &Caller<'_>| debug_events::consumer_identified(routed.context, caller);
+    let on_found = |caller: &Caller<'_>| debug_events::log_consumer_identified(routed.context, caller);
     let caller = Some(authentication.authorize(&shared.consumers, verified, on_found)?);
     report.set_caller(caller.clone());
     Ok(caller)
@@ -87,7 +89,7 @@ impl<'r, 'c> AuthenticatedRequest<'r, 'c> {
         Self {
             routed,
             caller,
-            model,
+            llm_model: model,
         }
     }
 
@@ -102,7 +104,7 @@ impl<'r, 'c> AuthenticatedRequest<'r, 'c> {
     }
 }
 
-fn verify<'c>(
+fn verify_credentials<'c>(
     routed: &RoutedRequest<'_, 'c>,
     authentication: &RouteAuth,
 ) -> Result<Caller<'c>, AuthRejection> {

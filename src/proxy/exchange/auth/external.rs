@@ -20,22 +20,24 @@ use crate::exchange::response::reply::LocalReply;
 use crate::exchange::routing::RoutedRequest;
 use crate::local_reply::Rejection;
 use crate::protocol::body::{InboundBody, RequestBody};
-use crate::protocol::headers::hop_by_hop::{prepare_request, remove_matching};
+use crate::protocol::headers::hop_by_hop::{prepare_upstream_headers, remove_matching};
 use crate::protocol::headers::sanitize::drop_with_aliases;
 use crate::route::DirectResponse;
 use crate::route::policy::authentication;
 use crate::telemetry::metrics::AccessOutcome;
-use crate::upstream::{Attempts, ForwardParams, HashInput, PinnedConnection, SendOptions, UpstreamError};
+use crate::upstream::{
+    ForwardParams, HashInput, PinnedConnection, RequestAttempts, SendOptions, UpstreamError,
+};
 
 /// How long the unused response body is read so that the connection can be reused. It usually arrives with the headers.
-const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
+const BODY_DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Sends a subrequest to the authentication service of `config`, whose upstream is at `index`. Returns the request head as rate
 /// limits must see it.
 ///
 /// # Errors
 /// The service denies the request, fails or times out.
-pub(crate) async fn check(
+pub(crate) async fn check_external_auth(
     authed: &AuthenticatedRequest<'_, '_>,
     (index, config): &(usize, ExternalAuth),
     report: &mut RequestReport<'_>,
@@ -45,7 +47,7 @@ pub(crate) async fn check(
         let shard = routed.context.connection.worker().metrics_shard();
         shard.external_auth(outcome);
     };
-    let (status, response) = send(authed, *index, config).await.map_err(|_| {
+    let (status, response) = send_auth_subrequest(authed, *index, config).await.map_err(|_| {
         count(AccessOutcome::Failed);
         Rejection::AuthUnavailable("the authentication service is unavailable")
     })?;
@@ -56,7 +58,7 @@ pub(crate) async fn check(
         ..AuthHeaders::default()
     };
     if !status.is_success() {
-        let Some(denial) = denial(status, &response, config, routed) else {
+        let Some(denial) = denial_reply(status, &response, config, routed) else {
             count(AccessOutcome::Failed);
             return Err(
                 Rejection::AuthUnavailable("unexpected response from the authentication service").into(),
@@ -80,7 +82,7 @@ pub(crate) async fn check(
 }
 
 /// The reply to a request that the service denied; `None` if `status` is not a denial.
-fn denial(
+fn denial_reply(
     status: StatusCode,
     response: &HeaderMap,
     config: &ExternalAuth,
@@ -122,7 +124,7 @@ fn original_uri(routed: &RoutedRequest<'_, '_>) -> String {
     }
 }
 
-async fn send(
+async fn send_auth_subrequest(
     authed: &AuthenticatedRequest<'_, '_>,
     index: usize,
     config: &ExternalAuth,
@@ -136,25 +138,25 @@ async fn send(
         request_id: &context.request_id,
         is_mirror: false,
         path: Cow::Borrowed(&config.path),
-        hash: upstream.hash(&HashInput {
+        balancing_hash: upstream.hash_request(&HashInput {
             headers: original.headers(),
             uri: original.uri(),
-            client: context.client_ip(original.headers()),
+            client_ip: context.client_ip(original.headers()),
             consumer: authed.caller.as_ref().map(|caller| &*caller.consumer.name),
         }),
-        shard: context.connection.worker().metrics_shard(),
+        metrics_shard: context.connection.worker().metrics_shard(),
         pinned: &Rc::<PinnedConnection>::default(),
-        started: Instant::now(),
+        started_at: Instant::now(),
         timeouts: upstream.timeouts().with_overrides(None, Some(config.timeout)),
         options: SendOptions::default(),
     };
-    let mut attempts = Attempts::new(upstream, params, request);
+    let mut attempts = RequestAttempts::new(upstream, params, request);
     let reply = attempts
-        .response()
+        .fetch_response()
         .await
         .inspect_err(|error| attempts.record_failure(error))?;
     let head = (reply.response.status(), reply.response.headers().clone());
-    let _ = tokio::time::timeout(DRAIN_TIMEOUT, discard(reply)).await;
+    let _ = tokio::time::timeout(BODY_DRAIN_TIMEOUT, discard(reply)).await;
     Ok(head)
 }
 
@@ -171,7 +173,7 @@ fn subrequest_headers(authed: &AuthenticatedRequest<'_, '_>, config: &ExternalAu
         }
     }
     let host = HeaderValue::from_str(routed.host).ok();
-    prepare_request(
+    prepare_upstream_headers(
         (&mut headers, None),
         request.version(),
         client,

@@ -68,7 +68,7 @@ impl<'c> LoginAttempt<'c> {
     ) -> Result<Option<Box<Self>>, Rejection> {
         let shared = routed.context.shared();
         let limiter = shared.limiter();
-        let Some((destination, all)) = charges(routed) else {
+        let Some((destination, all)) = failed_login_charges(routed) else {
             return Ok(None);
         };
         let is_shadow = |charge: &Charge| {
@@ -76,12 +76,12 @@ impl<'c> LoginAttempt<'c> {
             rule.is_some_and(|rule| rule.options.shadow)
         };
         let (mut shadows, mut charges): (Charges, Charges) = all.into_iter().partition(is_shadow);
-        let deferred = DeferredCharges::take_from(shared, [&mut charges, &mut shadows]);
+        let deferred = DeferredCharges::extract_deferrable(shared, [&mut charges, &mut shadows]);
         // `admit` takes the concurrency slots once the caller is known.
         let decision = check(routed.context, &charges, &mut Slots::default(), wall_clock()).await;
         let mut reservation = limiter.reserve_counted(&charges, &decision, wall_clock());
         if decision.outcome != Outcome::Admitted {
-            return record(routed, destination, decision, &charges, limits).map(|()| None);
+            return record_decision(routed, destination, decision, &charges, limits).map(|()| None);
         }
         reservation.let_in();
         let hold_shadow = |charge: &Charge| {
@@ -102,16 +102,16 @@ impl<'c> LoginAttempt<'c> {
     }
 
     /// Releases the reservations without counting anything.
-    pub(crate) fn release(self, shared: &ProxyShared) {
+    pub(crate) fn release_reservations(self, shared: &ProxyShared) {
         let shadows = self.shadow_reservations.into_iter().flatten();
         for reservation in shadows.chain([self.reservation]) {
             let action = shared.limiter().settle(reservation, &mut [], |_, _| 0);
-            drop(shared.decider().announce(action));
+            drop(shared.decider().start_gossip_flush(action));
         }
     }
 
     /// Counts a request that authentication rejected with `status`. An outage of the authentication service is not a failure.
-    pub(crate) fn reject(
+    pub(crate) fn count_failure(
         mut self,
         status: StatusCode,
         routed: &RoutedRequest<'_, 'c>,
@@ -119,7 +119,7 @@ impl<'c> LoginAttempt<'c> {
     ) {
         let shared = routed.context.shared();
         if !LOGIN_FAILURES.contains(&status) {
-            return self.release(shared);
+            return self.release_reservations(shared);
         }
         let cost = |rule, hits| {
             let rule = shared.rules.get(rule);
@@ -133,7 +133,7 @@ impl<'c> LoginAttempt<'c> {
         self.decision.due = settle(self.reservation, &mut self.decision.windows);
         if let Some(deferred) = self.deferred_charges {
             deferred.add_windows_to(&mut self.decision);
-            let action = deferred.settle(shared, &mut self.decision.windows, |charge| {
+            let action = deferred.count_final_costs(shared, &mut self.decision.windows, |charge| {
                 cost(charge.rule, charge.hits)
             });
             self.decision.due = self.decision.due.max(action);
@@ -145,17 +145,17 @@ impl<'c> LoginAttempt<'c> {
         for shadow in self.shadow_reservations {
             match shadow {
                 Ok(reservation) => self.decision.due = self.decision.due.max(settle(reservation, &mut [])),
-                Err(rule) => limits.record_shadowed(shared, rule),
+                Err(rule) => limits.record_shadow_denial(shared, rule),
             }
         }
         // The limits admitted the attempt, so this cannot fail.
-        let _ = record(routed, self.destination, self.decision, &self.charges, limits);
+        let _ = record_decision(routed, self.destination, self.decision, &self.charges, limits);
     }
 }
 
 /// Returns the charges for a failed login, and the first destination that has any. The upstream is chosen only after
 /// authentication, so the rules of all of the route's upstreams apply.
-fn charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charges)> {
+fn failed_login_charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charges)> {
     let (shared, request) = (routed.context.shared(), routed.request);
     let rules = shared.limiter().rules();
     let (mut first, mut all) = (None, Charges::new());
@@ -180,7 +180,7 @@ fn charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charg
 }
 
 /// Passes `decision` on to peers, response headers, metrics and the access log.
-fn record<'c>(
+fn record_decision<'c>(
     routed: &RoutedRequest<'_, 'c>,
     destination: &Destination,
     decision: Decision,

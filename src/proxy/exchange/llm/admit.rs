@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use hyper::body::Body as _;
 
 use super::buffered_body::BufferedBody;
-use crate::exchange::admission::admit::dispatch;
+use crate::exchange::admission::admit::dispatch_admission;
 use crate::exchange::admission::target::ForwardTarget;
 use crate::exchange::auth::consumer::AuthenticatedRequest;
 use crate::exchange::report::RequestReport;
@@ -51,29 +51,30 @@ pub(crate) async fn admit<'c>(
     let model = call.as_ref().and_then(|call| call.model.as_deref());
     let lowercase = model.map(str::to_ascii_lowercase);
     let mut authed = authed;
-    authed.model = lowercase.as_deref();
-    let mut target = dispatch(authed, destination, report).await?;
+    authed.llm_model = lowercase.as_deref();
+    let mut target = dispatch_admission(authed, destination, report).await?;
 
     let mut edit = None;
     match (&mut report.limits.usage_meter, &call) {
         // Without a body, a request can only list models, or read a response that was already charged.
-        (Some(meter), None) => meter.settle(ExchangeEnd::NotServed),
+        (Some(meter), None) => meter.charge_final_cost(ExchangeEnd::ModelNotReached),
         (Some(meter), Some(call)) => {
-            let may_request_usage = llm.requests_usage && (is_chat || is_chat_path(target.path.path()));
-            edit = call.usage_edit.as_ref().filter(|_| may_request_usage);
+            let may_request_usage =
+                llm.injects_include_usage && (is_chat || is_chat_path(target.path.path()));
+            edit = call.include_usage_edit.as_ref().filter(|_| may_request_usage);
             meter.record_request(model.unwrap_or_default(), target.path.path(), edit.is_some());
         }
         (None, _) => {}
     }
     match edit {
         Some(BodyEdit { range, text }) => {
-            buffered.fill([
+            buffered.set_parts([
                 bytes.slice(..range.start),
                 Bytes::from(*text),
                 bytes.slice(range.end..),
             ]);
         }
-        None => buffered.fill([bytes]),
+        None => buffered.set_parts([bytes]),
     }
     target.body = Some(Rc::new(buffered));
     Ok(target)
@@ -111,16 +112,16 @@ async fn read_body(
         .min(context.connection.worker().memory().waiting_bytes_max());
     match BufferedBody::read(inbound, context.connection, bytes_max).await {
         Ok(read) => read.ok_or_else(|| context.reject_for_memory()),
-        Err(BodyError::TooLarge) => Err(Rejection::Llm(
+        Err(BodyError::TooLarge) => Err(Rejection::InvalidLlmRequest(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("the request body exceeds {bytes_max} bytes").into(),
         )),
-        Err(BodyError::TooSlow) => Err(Rejection::Protocol(Violation::BodyTooSlow)),
+        Err(BodyError::TooSlow) => Err(Rejection::ProtocolViolation(Violation::BodyTooSlow)),
         Err(_) => {
-            let violation = context.connection.io_state().violation();
+            let violation = context.connection.io_state().body_violation();
             Err(violation.map_or(
                 Rejection::Upstream(UpstreamError::ClientGone),
-                Rejection::Protocol,
+                Rejection::ProtocolViolation,
             ))
         }
     }
@@ -140,13 +141,13 @@ fn select_destination<'c>(
         ));
     }
     let Some(call) = call.filter(|_| depends_on_model()) else {
-        let next = routed.next_destination();
+        let next = routed.select_destination();
         return match llm.restricts_models() && next.upstream().is_none() {
             true => Err(invalid(LlmRequestError::NoModel)),
             false => Ok(next),
         };
     };
-    if let Some(key) = call.fallback_field {
+    if let Some(key) = call.model_fallback_field {
         return Err(invalid(format_args!(
             "`{key}` is not supported, because access or limits depend on `model`"
         )));
@@ -154,10 +155,10 @@ fn select_destination<'c>(
     let model = call.model.as_deref();
     let model = model.ok_or_else(|| invalid(LlmRequestError::NoModel))?;
     if !llm.restricts_models() {
-        return Ok(routed.next_destination());
+        return Ok(routed.select_destination());
     }
     let unlisted = || {
-        Rejection::Llm(
+        Rejection::InvalidLlmRequest(
             StatusCode::FORBIDDEN,
             format!("the model `{model}` is not allowed").into(),
         )
@@ -173,5 +174,5 @@ fn is_chat_path(path: &str) -> bool {
 }
 
 fn invalid(message: impl Display) -> Rejection {
-    Rejection::Llm(StatusCode::BAD_REQUEST, message.to_string().into())
+    Rejection::InvalidLlmRequest(StatusCode::BAD_REQUEST, message.to_string().into())
 }

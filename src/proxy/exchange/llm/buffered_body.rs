@@ -15,7 +15,7 @@ use crate::connection::worker::Worker;
 use crate::protocol::body::{BodyError, BodySource, ClientBody, InboundBody};
 
 /// The body size that is buffered without checking the memory budget, because a streamed body can buffer this much too.
-const BUDGET_EXEMPT_BYTES: usize = 128 << 10;
+const MEMORY_BUDGET_EXEMPT_BYTES: usize = 128 << 10;
 /// The maximum size of a frame that is passed to the upstream, whose timeouts measure progress in frames.
 const FRAME_BYTES_MAX: usize = 256 << 10;
 
@@ -23,7 +23,7 @@ const FRAME_BYTES_MAX: usize = 256 << 10;
 pub(crate) struct BufferedBody {
     parts: RefCell<VecDeque<Bytes>>,
     worker: Rc<Worker>,
-    accounted_bytes: Cell<usize>,
+    memory_budget_bytes_used: Cell<usize>,
 }
 
 impl BufferedBody {
@@ -44,7 +44,7 @@ impl BufferedBody {
         let buffered = Self {
             parts: RefCell::default(),
             worker: Rc::clone(worker),
-            accounted_bytes: Cell::new(0),
+            memory_budget_bytes_used: Cell::new(0),
         };
         let (mut body, mut bytes) = (
             ClientBody::new(inbound, connection.uploads(), bytes_max),
@@ -57,14 +57,14 @@ impl BufferedBody {
         while let Some(frame) = body.frame().await {
             let data = frame?.into_data().unwrap_or_default();
             // Without a declared length, each growth would copy the body.
-            let outgrows = bytes.len() + data.len() > bytes.capacity().max(BUDGET_EXEMPT_BYTES);
+            let outgrows = bytes.len() + data.len() > bytes.capacity().max(MEMORY_BUDGET_EXEMPT_BYTES);
             if outgrows && bytes.try_reserve_exact(bytes_max as usize - bytes.len()).is_err() {
                 return Ok(None);
             }
             bytes.extend_from_slice(&data);
-            buffered.account_bytes(bytes.len());
+            buffered.charge_memory_budget(bytes.len());
             worker.count_io_step();
-            if bytes.len() > BUDGET_EXEMPT_BYTES && !worker.memory().may_buffer_waiting_body() {
+            if bytes.len() > MEMORY_BUDGET_EXEMPT_BYTES && !worker.memory().may_buffer_waiting_body() {
                 return Ok(None);
             }
         }
@@ -72,14 +72,14 @@ impl BufferedBody {
     }
 
     /// Sets the bytes to forward.
-    pub(crate) fn fill(&self, parts: impl IntoIterator<Item = Bytes>) {
+    pub(crate) fn set_parts(&self, parts: impl IntoIterator<Item = Bytes>) {
         let parts = parts.into_iter().filter(|part| !part.is_empty());
         self.parts.replace(parts.collect());
     }
 
-    fn account_bytes(&self, bytes: usize) {
-        let before = self.accounted_bytes.replace(bytes);
-        self.worker.memory().change_waiting_bytes(before, bytes);
+    fn charge_memory_budget(&self, bytes: usize) {
+        let before = self.memory_budget_bytes_used.replace(bytes);
+        self.worker.memory().update_waiting_body_bytes(before, bytes);
     }
 }
 
@@ -91,7 +91,7 @@ impl BodySource for BufferedBody {
             _ => parts.pop_front(),
         };
         if parts.is_empty() {
-            self.account_bytes(0);
+            self.charge_memory_budget(0);
         }
         Poll::Ready(Ok(data.map(Frame::data)))
     }
@@ -105,6 +105,6 @@ impl BodySource for BufferedBody {
 
 impl Drop for BufferedBody {
     fn drop(&mut self) {
-        self.account_bytes(0);
+        self.charge_memory_budget(0);
     }
 }

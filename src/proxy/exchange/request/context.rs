@@ -12,12 +12,12 @@ use http::{HeaderMap, HeaderValue, Method, Request, Version};
 use hyper::body::Body as _;
 
 use super::{forward_auth, validate};
-use crate::client_ip::{X_FORWARDED_FOR, client_ip, single_address};
+use crate::client_ip::{X_FORWARDED_FOR, client_ip, sole_address_in_header};
 use crate::connection::Connection;
 use crate::local_reply::{Rejection, ReplyFormat};
 use crate::protocol::body::InboundBody;
 use crate::protocol::headers::hop_by_hop;
-use crate::protocol::headers::sanitize::{drop_untrusted, drop_with_aliases};
+use crate::protocol::headers::sanitize::{drop_untrusted_headers, drop_with_aliases};
 use crate::protocol::http1::Violation;
 use crate::state::generation::WorkerConfig;
 use crate::state::shared::ProxyShared;
@@ -38,11 +38,11 @@ pub(crate) struct RequestContext<'c> {
     pub(crate) reply_format: ReplyFormat,
     /// Whether this is a forward auth subrequest from another proxy, which forwards the original request itself.
     pub(crate) is_forward_auth: bool,
-    /// The reason why a forward auth subrequest is invalid, until [`Self::check`] returns it.
+    /// The reason why a forward auth subrequest is invalid, until [`Self::validate_request`] returns it.
     forward_auth_error: Cell<Option<Box<Rejection>>>,
     /// The client address, if the socket alone does not determine it. Computed on first use.
     client: OnceCell<IpAddr>,
-    /// The requested host, set by [`Self::check`].
+    /// The requested host, set by [`Self::validate_request`].
     host: OnceCell<HeaderValue>,
 }
 
@@ -59,7 +59,7 @@ impl<'c> RequestContext<'c> {
         if connection.may_be_untrusted_proxy.get() {
             detect_untrusted_proxy(connection, &plan.shared, request.headers());
         }
-        drop_untrusted(request.headers_mut());
+        drop_untrusted_headers(request.headers_mut());
         let (config, peer) = (plan.shared.config(), connection.peer());
         let client_ip_header = config.downstream.client_ip_header.as_ref();
         if let Some(name) = client_ip_header.filter(|_| !peer.is_trusted) {
@@ -72,7 +72,7 @@ impl<'c> RequestContext<'c> {
         if is_forward_auth {
             // A gRPC error has the status 200, which the proxy would take for an admission.
             audience.is_grpc = false;
-            invalid = forward_auth::restore_original(request, peer, config.client_ip_header())
+            invalid = forward_auth::restore_original_request(request, peer, config.client_ip_header())
                 .err()
                 .map(Box::new);
         }
@@ -101,15 +101,15 @@ impl<'c> RequestContext<'c> {
     ///
     /// # Errors
     /// The request is invalid.
-    pub(crate) fn check(&self, request: &Request<InboundBody>) -> Result<(), Rejection> {
+    pub(crate) fn validate_request(&self, request: &Request<InboundBody>) -> Result<(), Rejection> {
         // Set by the HTTP/1 connection for a request that it could not parse.
         if let Some(violation) = request.extensions().get::<Violation>() {
-            return Err(Rejection::Protocol(*violation));
+            return Err(Rejection::ProtocolViolation(*violation));
         }
         if let Some(rejection) = self.forward_auth_error.take() {
             return Err(*rejection);
         }
-        if let Some(host) = validate::check(request, &self.shared().config().proxy)? {
+        if let Some(host) = validate::validate_request(request, &self.shared().config().proxy)? {
             self.host.get_or_init(|| host);
         }
         Ok(())
@@ -124,7 +124,7 @@ impl<'c> RequestContext<'c> {
     ///
     /// # Errors
     /// The node is near its budget.
-    pub(crate) fn check_memory(&self, request: &Request<InboundBody>) -> Result<(), Rejection> {
+    pub(crate) fn check_memory_pressure(&self, request: &Request<InboundBody>) -> Result<(), Rejection> {
         let worker = self.connection.worker();
         if worker.is_overloaded(|| hop_by_hop::requested_upgrade(request).is_some()) {
             return Err(self.reject_for_memory());
@@ -147,7 +147,7 @@ impl<'c> RequestContext<'c> {
         *self
             .client
             .get_or_init(|| match &config.downstream.client_ip_header {
-                Some(name) => single_address(headers, name).unwrap_or(peer.address),
+                Some(name) => sole_address_in_header(headers, name).unwrap_or(peer.address),
                 None => client_ip(
                     peer.address,
                     headers,
@@ -168,12 +168,12 @@ fn detect_untrusted_proxy(connection: &Connection, shared: &ProxyShared, headers
         connection.may_be_untrusted_proxy.set(false);
         return shard.direct_connections.add(1);
     }
-    shard.untrusted_forwards.add(1);
+    shard.untrusted_forwarded_requests.add(1);
     // Sampled, because workers share the record.
-    let count = shard.untrusted_forwards.get();
+    let count = shard.untrusted_forwarded_requests.get();
     if count <= 8 || count.is_multiple_of(8) {
         let address = Some(peer.address).filter(|_| shared.uses_client_address);
-        let proxies = &shared.metrics().untrusted_proxies;
-        proxies.record(address, shared.config());
+        let proxies = &shared.metrics().untrusted_proxy_detector;
+        proxies.record_forwarding_sender(address, shared.config());
     }
 }

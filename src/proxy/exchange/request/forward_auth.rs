@@ -15,7 +15,7 @@ use crate::protocol::http1::{Violation, target};
 ///
 /// # Errors
 /// `peer` is not trusted, or does not describe one valid request with a client in `client_ip_header`.
-pub(crate) fn restore_original<B>(
+pub(crate) fn restore_original_request<B>(
     request: &mut Request<B>,
     peer: &ClientPeer,
     client_ip_header: &str,
@@ -41,11 +41,11 @@ pub(crate) fn restore_original<B>(
     }
     let method = Method::from_bytes(method.as_bytes())
         .map_err(|_| Rejection::BadRequest("invalid X-Forwarded-Method header"))?;
-    let encoded = target::encoded(uri.as_bytes());
+    let encoded = target::percent_encode_target(uri.as_bytes());
     let uri = encoded.as_deref().unwrap_or(uri.as_bytes());
     // Without the method, this rejects `OPTIONS *`.
-    target::check_relative(b"", uri).map_err(Rejection::Protocol)?;
-    let uri = PathAndQuery::try_from(uri).map_err(|_| Rejection::Protocol(Violation::Target))?;
+    target::check_relative(b"", uri).map_err(Rejection::ProtocolViolation)?;
+    let uri = PathAndQuery::try_from(uri).map_err(|_| Rejection::ProtocolViolation(Violation::Target))?;
     let host = host.clone();
     (*request.method_mut(), *request.uri_mut()) = (method, uri.into());
     let headers = request.headers_mut();

@@ -15,7 +15,7 @@ use crate::protocol::http1::{Violation, authority_is_valid, target};
 ///
 /// # Errors
 /// The rejection to send to the client.
-pub(crate) fn check<B: Body>(
+pub(crate) fn validate_request<B: Body>(
     request: &Request<B>,
     config: &ProxyConfig,
 ) -> Result<Option<HeaderValue>, Rejection> {
@@ -29,19 +29,19 @@ pub(crate) fn check<B: Body>(
     let target = request.uri().path_and_query();
     let target = target.map_or(0, |target| target.as_str().len());
     if target > config.request_line_bytes_max {
-        return Err(Rejection::Protocol(Violation::TargetTooLong));
+        return Err(Rejection::ProtocolViolation(Violation::TargetTooLong));
     }
     if request.version() == Version::HTTP_2 && header_list_size(request.headers()) > config.header_bytes_max {
-        return Err(Rejection::Protocol(Violation::HeadTooLarge));
+        return Err(Rejection::ProtocolViolation(Violation::HeadTooLarge));
     }
     if !hop_by_hop::transfer_coding_is_known(request.headers()) {
-        return Err(Rejection::UnsupportedCoding);
+        return Err(Rejection::UnsupportedTransferCoding);
     }
-    check_target(request)?;
+    check_request_target(request)?;
     check_expectation(request)?;
     let max = config.body_bytes_max.unwrap_or(u64::MAX);
     if request.body().size_hint().lower() > max {
-        return Err(Rejection::Protocol(Violation::BodyTooLarge));
+        return Err(Rejection::ProtocolViolation(Violation::BodyTooLarge));
     }
     let is_websocket =
         || hop_by_hop::requested_upgrade(request).is_some_and(|wanted| hop_by_hop::is_websocket(&wanted));
@@ -91,21 +91,21 @@ fn has_too_many_headers(headers: &HeaderMap, max: usize) -> bool {
 
 /// Returns the header list size as defined by RFC 9113 §6.5.2. It excludes the request target, which has its own limit.
 fn header_list_size(headers: &HeaderMap) -> usize {
-    const OVERHEAD: usize = 32;
+    const HEADER_FIELD_OVERHEAD_BYTES: usize = 32;
     let sizes = headers
         .iter()
-        .map(|(name, value)| name.as_str().len() + value.len() + OVERHEAD);
+        .map(|(name, value)| name.as_str().len() + value.len() + HEADER_FIELD_OVERHEAD_BYTES);
     sizes.sum()
 }
 
 /// Validates the target of an HTTP/2 request. For HTTP/1, the parser has already done so.
-fn check_target<B>(request: &Request<B>) -> Result<(), Rejection> {
+fn check_request_target<B>(request: &Request<B>) -> Result<(), Rejection> {
     if request.version() != Version::HTTP_2 {
         return Ok(());
     }
     let target = request.uri().path_and_query().map_or("", PathAndQuery::as_str);
     target::check_relative(request.method().as_str().as_bytes(), target.as_bytes())
-        .map_err(Rejection::Protocol)
+        .map_err(Rejection::ProtocolViolation)
 }
 
 /// Rejects any `Expect` value other than `100-continue`. The header is ignored in HTTP/1.0 (RFC 9110 §10.1.1).
@@ -121,7 +121,7 @@ fn requested_host<B>(request: &Request<B>) -> Result<Option<HeaderValue>, Reject
     if field.is_none() && request.version() == Version::HTTP_11 {
         return Err(Rejection::BadRequest("missing Host header"));
     }
-    let invalid = Rejection::Protocol(Violation::Authority);
+    let invalid = Rejection::ProtocolViolation(Violation::Authority);
     if field.is_some_and(|field| !authority_is_valid(field.as_bytes())) {
         return Err(invalid);
     }

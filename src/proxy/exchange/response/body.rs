@@ -9,12 +9,12 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use thiserror::Error;
 
-use super::usage_drain::UsageDrain;
+use super::usage_drain::LlmUsageDrain;
 use crate::connection::RequestGuard;
 use crate::protocol::body::BodyProgress;
 use crate::protocol::headers::sanitize::drop_forbidden_trailers;
 use crate::protocol::headers::writer::HeaderLines;
-use crate::rate_limit::metering::{Estimate, ExchangeEnd, Meter};
+use crate::rate_limit::metering::{Estimate, ExchangeEnd, ResponseCostMeter};
 use crate::telemetry::access_log::AccessEntry;
 use crate::telemetry::metrics::UpstreamFailure;
 use crate::upstream::{BodyTimeoutError, BodyTimer, Lease, TransportError, UpstreamBody, UpstreamResponse};
@@ -24,10 +24,10 @@ pub(crate) struct ResponseBody {
     /// Preformatted header lines that are not in the response's header map; empty for HTTP/2.
     pub(crate) header_lines: HeaderLines,
     source: ResponseSource,
-    in_flight: RequestGuard,
+    request_guard: RequestGuard,
     log_entry: Option<Box<AccessEntry>>,
     /// Reads the token usage, under a rule with `hits.usage`.
-    pub(crate) meter: Option<Box<Meter>>,
+    pub(crate) meter: Option<Box<ResponseCostMeter>>,
     /// Whether the last frame is waiting for the client, which is assumed until the next frame is polled.
     awaits_client: bool,
     /// An error that is delayed by one poll, so that earlier frames are written first. h2 drops unwritten frames, including the
@@ -65,7 +65,7 @@ impl ResponseBody {
     pub(crate) fn upstream(content: UpstreamBody, lease: Lease, in_flight: RequestGuard) -> Self {
         let watch = lease.body_timer();
         let mut source = ResponseSource::Upstream(content, Some(lease), watch);
-        source.release_if_ended();
+        source.release_upstream_if_ended();
         Self::new(source, in_flight)
     }
 
@@ -73,7 +73,7 @@ impl ResponseBody {
         Self {
             header_lines: HeaderLines::new(),
             source,
-            in_flight,
+            request_guard: in_flight,
             log_entry: None,
             meter: None,
             awaits_client: false,
@@ -96,7 +96,7 @@ impl ResponseBody {
             entry.complete();
         }
         if let Some(meter) = &mut self.meter {
-            meter.settle(ExchangeEnd::Complete);
+            meter.charge_final_cost(ExchangeEnd::Complete);
         }
         if matches!(self.source, ResponseSource::Upstream(_, Some(_), _)) {
             let source = std::mem::replace(&mut self.source, ResponseSource::Local(None));
@@ -111,7 +111,7 @@ impl ResponseBody {
         };
         match polled {
             Poll::Ready(Some(Ok(frame))) => {
-                entry.add_bytes(frame.data_ref().map_or(0, Bytes::len));
+                entry.add_response_body_bytes(frame.data_ref().map_or(0, Bytes::len));
                 if self.source.is_end_stream() || frame.is_trailers() {
                     entry.complete();
                 }
@@ -130,8 +130,10 @@ impl ResponseBody {
         let exchange_end = exchange_end(&self.source, frame.as_ref());
         let data = frame.iter().flatten().find_map(Frame::data_ref);
         let is_complete = exchange_end == Some(ExchangeEnd::Complete);
-        let filtered = meter.scan(data.map_or(&[], |data| data), is_complete);
-        exchange_end.into_iter().for_each(|end| meter.settle(end));
+        let filtered = meter.scan_response_chunk(data.map_or(&[], |data| data), is_complete);
+        exchange_end
+            .into_iter()
+            .for_each(|end| meter.charge_final_cost(end));
         match filtered {
             Some(bytes) if !bytes.is_empty() => *polled = Poll::Ready(Some(Ok(Frame::data(bytes)))),
             Some(_) if data.is_some() && exchange_end.is_some() => *polled = Poll::Ready(None),
@@ -145,24 +147,24 @@ impl ResponseBody {
 
     /// Settles and logs the cost, after reading the usage of an unfinished response if that is possible.
     #[cold]
-    fn close_meter(&mut self) {
+    fn close_usage_meter(&mut self) {
         let Some(meter) = self.meter.take() else {
             return;
         };
-        let drain = UsageDrain {
+        let drain = LlmUsageDrain {
             source: std::mem::replace(&mut self.source, ResponseSource::Local(None)),
             meter,
             log_entry: self.log_entry.take(),
-            _slots: std::mem::take(&mut self.in_flight.slots),
+            _slots: std::mem::take(&mut self.request_guard.slots),
         };
-        drain.close();
+        drain.drain_in_background_or_drop();
     }
 
     /// Reports to the connection whether a frame of this body is waiting for the client.
     fn set_awaits_client(&mut self, is_waiting: bool) {
         if self.awaits_client != is_waiting {
             self.awaits_client = is_waiting;
-            self.in_flight.connection().set_body_waiting(is_waiting);
+            self.request_guard.connection().set_response_blocked(is_waiting);
         }
     }
 }
@@ -176,7 +178,7 @@ impl Body for ResponseBody {
         if let Some(error) = self.pending_error.take() {
             return Poll::Ready(Some(Err(error)));
         }
-        self.in_flight.connection().worker().count_io_step();
+        self.request_guard.connection().worker().count_io_step();
         let mut polled = self.source.poll_frame(cx);
         if self.meter.is_some() {
             self.meter_frame(&mut polled, cx);
@@ -200,7 +202,12 @@ impl Body for ResponseBody {
             ResponseSource::Local(text) => {
                 SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64))
             }
-            ResponseSource::Upstream(..) if self.meter.as_deref().is_some_and(Meter::strips_usage_event) => {
+            ResponseSource::Upstream(..)
+                if self
+                    .meter
+                    .as_deref()
+                    .is_some_and(ResponseCostMeter::strips_usage_event) =>
+            {
                 SizeHint::new()
             }
             ResponseSource::Upstream(content, ..) => content.size_hint(),
@@ -212,7 +219,7 @@ impl Drop for ResponseBody {
     fn drop(&mut self) {
         self.set_awaits_client(false);
         if self.meter.is_some() {
-            self.close_meter();
+            self.close_usage_meter();
         }
     }
 }
@@ -249,7 +256,7 @@ impl ResponseSource {
         }
     }
 
-    fn release_if_ended(&mut self) {
+    fn release_upstream_if_ended(&mut self) {
         if let Self::Upstream(content, lease, _) = self
             && content.is_end_stream()
             && let Some(lease) = lease.take()
@@ -266,7 +273,7 @@ impl ResponseSource {
         match Pin::new(&mut *content).poll_frame(cx) {
             Poll::Pending => {
                 let request = lease.as_ref().and_then(Lease::upload_progress);
-                let timeout = ready!(watch.poll_timeout(request.map_or(0, BodyProgress::frames), cx));
+                let timeout = ready!(watch.poll_timeout(request.map_or(0, BodyProgress::frame_count), cx));
                 record_failure(lease, UpstreamFailure::BodyTimeout);
                 Poll::Ready(Some(Err(timeout.into())))
             }
@@ -280,7 +287,7 @@ impl ResponseSource {
                         return Poll::Ready(None);
                     }
                 } else {
-                    self.release_if_ended();
+                    self.release_upstream_if_ended();
                 }
                 Poll::Ready(Some(Ok(frame)))
             }
@@ -303,7 +310,7 @@ const DISCARD_BYTES_MAX: usize = 64 * 1024;
 pub(crate) async fn discard(UpstreamResponse { response, lease }: UpstreamResponse) {
     let watch = lease.body_timer();
     let mut source = ResponseSource::Upstream(response.into_body(), Some(lease), watch);
-    source.release_if_ended();
+    source.release_upstream_if_ended();
     source.discard().await;
 }
 
@@ -317,10 +324,9 @@ fn record_failure(lease: &mut Option<Lease>, failure: UpstreamFailure) {
     if request.is_some_and(BodyProgress::is_client_error) {
         return;
     }
-    let waits =
-        failure == UpstreamFailure::BodyTimeout && request.is_some_and(BodyProgress::waits_for_client);
+    let waits = failure == UpstreamFailure::BodyTimeout && request.is_some_and(BodyProgress::awaits_client);
     if !waits {
-        lease.record_failure();
+        lease.record_endpoint_failure();
     }
-    lease.count_failure(failure);
+    lease.count_failure_in_metrics(failure);
 }

@@ -20,8 +20,8 @@ use crate::protocol::headers::hop_by_hop::{
     self, X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY,
     X_WEIR_UPSTREAM_REQUEST_ID, X_WEIR_WINDOW,
 };
-use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderWriter, has_date};
-use crate::protocol::http1::buffer::spare::take_lines;
+use crate::protocol::headers::writer::{ADDED_HEADERS_CAPACITY_BYTES, HeaderWriter, has_date};
+use crate::protocol::http1::buffer::spare::take_header_buffer;
 use crate::upstream::UpstreamResponse;
 
 impl ClientResponse {
@@ -83,22 +83,22 @@ impl ClientResponse {
         let is_dated = has_date(&lines) || headers.contains_key(header::DATE);
         let is_http1 = context.version < Version::HTTP_2;
         if is_http1 && lines.capacity() == 0 {
-            lines = take_lines(ADDED_HEADER_BYTES);
+            lines = take_header_buffer(ADDED_HEADERS_CAPACITY_BYTES);
         }
         let mut fields = HeaderWriter::new(headers, is_http1.then_some(&mut lines));
-        if !context.connection.hpack_indexes_all() {
-            fields.never_index_unique();
+        if !context.connection.should_index_all_headers() {
+            fields.never_index_unique_values();
         }
         context.connection.count_response();
         if !matches!(self.origin, ResponseOrigin::Upstream(_)) {
             fields.append(&header::VIA, &hop_by_hop::via(Version::HTTP_11));
         }
-        fields.set_unique(&X_REQUEST_ID, &context.request_id);
+        fields.set_per_message_value(&X_REQUEST_ID, &context.request_id);
         if !is_dated {
-            fields.set(&header::DATE, &context.connection.worker().date());
+            fields.set(&header::DATE, &context.connection.worker().date_header());
         }
         let shared = context.shared();
-        if let Some(decision) = report.limits.set_headers(shared, &mut fields)
+        if let Some(decision) = report.limits.set_rate_limit_headers(shared, &mut fields)
             && shared.config().proxy.debug_headers
         {
             fields.set(&X_WEIR_NODE, shared.node_id());
@@ -123,7 +123,7 @@ impl ClientResponse {
             response.extensions_mut().insert(capitals.unwrap_or_default());
         }
         let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-        if is_last || (!is_upgrade && context.connection.worker().is_winding_down()) {
+        if is_last || (!is_upgrade && context.connection.worker().is_discouraging_reuse()) {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(header::CONNECTION, close);
         }
@@ -142,13 +142,13 @@ fn from_upstream(
         times,
     } = upstream;
     let version = response.version();
-    let mut lines = response.body_mut().take_lines();
+    let mut lines = response.body_mut().take_header_lines();
     let chosen = upgrade
         .as_ref()
         .and_then(|_| response.headers_mut().remove(header::UPGRADE));
     let is_required =
         response.status() == StatusCode::UPGRADE_REQUIRED && context.version == Version::HTTP_11;
-    let required = is_required.then(|| hop_by_hop::take_required_upgrade(response.headers_mut()));
+    let required = is_required.then(|| hop_by_hop::take_426_upgrade_header(response.headers_mut()));
     hop_by_hop::remove_hop_by_hop(response.headers_mut());
     if let Some(protocols) = required.flatten() {
         hop_by_hop::set_upgrade(response.headers_mut(), protocols);
@@ -168,7 +168,7 @@ fn from_upstream(
             open.slots = std::mem::take(&mut in_flight.slots);
             let tunnel = Tunnel {
                 upstream: lease.into_tunnel(),
-                _in_flight: open,
+                _request_guard: open,
             };
             context.connection.become_tunnel(tunnel);
             hop_by_hop::set_upgrade(response.headers_mut(), chosen.unwrap_or(protocols));
@@ -177,8 +177,8 @@ fn from_upstream(
     };
     *response.version_mut() = Version::HTTP_11;
     let mut fields = HeaderWriter::new(response.headers_mut(), lines.as_mut());
-    if !context.connection.hpack_indexes_all() {
-        fields.never_index_unique();
+    if !context.connection.should_index_all_headers() {
+        fields.never_index_unique_values();
     }
     fields.append(&header::VIA, &hop_by_hop::via(version));
     if let Some(id) = fields
@@ -186,7 +186,7 @@ fn from_upstream(
         .filter(|id| **id != context.request_id)
         .cloned()
     {
-        fields.set_unique(&X_WEIR_UPSTREAM_REQUEST_ID, &id);
+        fields.set_per_message_value(&X_WEIR_UPSTREAM_REQUEST_ID, &id);
     }
     fields.set_number(&X_WEIR_PROXY_LATENCY, millis(times.sent_at - context.started_at));
     fields.set_count(

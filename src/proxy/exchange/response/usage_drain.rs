@@ -9,53 +9,53 @@ use std::time::Duration;
 use weir_node::admission::Slots;
 
 use super::body::{ResponseSource, exchange_end};
-use crate::rate_limit::metering::{Estimate, ExchangeEnd, Meter};
+use crate::rate_limit::metering::{Estimate, ExchangeEnd, ResponseCostMeter};
 use crate::telemetry::access_log::AccessEntry;
 
 /// The wait for the usage once the model has finished. Providers send it within milliseconds, but a proxy may first count tokens.
-const USAGE_WAIT_FINISHED: Duration = Duration::from_secs(5);
+const FINISHED_MODEL_USAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The wait for the usage if the model may not have finished. It is short, because it delays the cancellation of a model that
 /// sends nothing.
-const USAGE_WAIT_UNFINISHED: Duration = Duration::from_secs(1);
+const RUNNING_MODEL_USAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An unfinished response. Dropping it cancels the upstream request, and settles and logs the cost.
-pub(crate) struct UsageDrain {
+pub(crate) struct LlmUsageDrain {
     pub(crate) source: ResponseSource,
-    pub(crate) meter: Box<Meter>,
+    pub(crate) meter: Box<ResponseCostMeter>,
     pub(crate) log_entry: Option<Box<AccessEntry>>,
     /// The request stays under its concurrency limits until its cost is known.
     pub(crate) _slots: Slots,
 }
 
-impl UsageDrain {
+impl LlmUsageDrain {
     /// Continues reading in the background if the client may have received the whole answer.
-    pub(crate) fn close(mut self) {
+    pub(crate) fn drain_in_background_or_drop(mut self) {
         if self.source.is_end_stream() {
-            self.meter.settle(ExchangeEnd::Complete);
+            self.meter.charge_final_cost(ExchangeEnd::Complete);
         }
         let scanner = self.meter.scanner();
         let may_have_answer = scanner.is_generation_done() || scanner.observed().text_bytes > 0;
         // Without a runtime, the node is shutting down.
         if may_have_answer && !self.meter.is_settled() && tokio::runtime::Handle::try_current().is_ok() {
             let wait = if scanner.is_generation_done() {
-                USAGE_WAIT_FINISHED
+                FINISHED_MODEL_USAGE_TIMEOUT
             } else {
-                USAGE_WAIT_UNFINISHED
+                RUNNING_MODEL_USAGE_TIMEOUT
             };
-            tokio::task::spawn_local(tokio::time::timeout(wait, self.read()));
+            tokio::task::spawn_local(tokio::time::timeout(wait, self.read_until_usage_known()));
         }
     }
 
     /// Reads until the cost is known, or more text shows that the model is still running.
-    async fn read(mut self) {
+    async fn read_until_usage_known(mut self) {
         let text_bytes = self.meter.scanner().observed().text_bytes;
         while !self.meter.is_settled() {
             let frame = poll_fn(|cx| self.source.poll_frame(cx)).await;
             if let Some(data) = frame.iter().flatten().find_map(|frame| frame.data_ref()) {
-                self.meter.scan(data, false);
+                self.meter.scan_response_chunk(data, false);
             }
             if let Some(ending) = exchange_end(&self.source, frame.as_ref()) {
-                self.meter.settle(ending);
+                self.meter.charge_final_cost(ending);
             }
             let scanner = self.meter.scanner();
             if !scanner.is_generation_done() && scanner.observed().text_bytes > text_bytes {
@@ -65,11 +65,12 @@ impl UsageDrain {
     }
 }
 
-impl Drop for UsageDrain {
+impl Drop for LlmUsageDrain {
     fn drop(&mut self) {
-        self.meter.settle(ExchangeEnd::Interrupted(Estimate::Disconnect));
+        self.meter
+            .charge_final_cost(ExchangeEnd::Interrupted(Estimate::Disconnect));
         if let Some(entry) = &mut self.log_entry {
-            self.meter.log(entry);
+            self.meter.add_to_access_log(entry);
         }
     }
 }

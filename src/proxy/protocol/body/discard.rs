@@ -10,7 +10,7 @@ use http::{Request, Version};
 use hyper::body::Body;
 
 use super::InboundBody;
-use super::upload::Uploads;
+use super::upload::ActiveUploads;
 use crate::protocol::headers::expect::has_expect_continue;
 use crate::runtime::deferred::{Deferred, ready_later, ready_now};
 
@@ -27,7 +27,7 @@ pub(crate) const CLOSING_DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// the request's connection. An HTTP/1 body is read if it is short and the client is not waiting for `100 Continue`.
 /// Otherwise this returns false, and the connection must be closed after the response (RFC 9112 §9.3). The same transfer
 /// rate limits apply as for any body.
-pub(crate) fn discard(request: Request<InboundBody>, uploads: &Uploads) -> Deferred<'static, bool> {
+pub(crate) fn discard(request: Request<InboundBody>, uploads: &ActiveUploads) -> Deferred<'static, bool> {
     let is_http2 = request.version() == Version::HTTP_2;
     let is_discardable = request.body().is_end_stream() || is_short_and_sent_without_continue(&request);
     let mut body = request.into_body();
@@ -58,7 +58,7 @@ fn is_short_and_sent_without_continue(request: &Request<InboundBody>) -> bool {
 /// Discards the rest of an HTTP/2 request body on the worker's thread, for up to `timeout`, or less once `is_closing` is set.
 /// Dropping the body would reset the stream after the response (RFC 9113 §8.1). Clients that are still sending may treat that
 /// as a failure, and some, such as Java's `HttpClient`, then hang.
-pub(crate) fn discard_stream(mut body: InboundBody, timeout: Duration, is_closing: Rc<Cell<bool>>) {
+pub(crate) fn spawn_body_discard(mut body: InboundBody, timeout: Duration, is_closing: Rc<Cell<bool>>) {
     // If the runtime has shut down, its connections are already closed.
     if body.is_end_stream() || tokio::runtime::Handle::try_current().is_err() {
         return;

@@ -10,7 +10,7 @@ pub(crate) enum BodyError {
     #[error(transparent)]
     Http2(#[from] h2::Error),
     #[error("request body was taken over by a retry")]
-    Superseded,
+    SupersededByRetry,
     #[error("request body too large")]
     TooLarge,
     #[error("request body sent too slowly")]

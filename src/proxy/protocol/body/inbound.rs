@@ -107,7 +107,7 @@ impl InboundBody {
     }
 
     /// Runs `admission` to its end, unless this body must be evicted first because it blocks admitted uploads.
-    pub(crate) fn unless_evicted<'a, F: Future>(
+    pub(crate) fn await_admission_unless_evicted<'a, F: Future>(
         &'a self,
         mut admission: Pin<&'a mut F>,
     ) -> impl Future<Output = Option<F::Output>> {

@@ -4,14 +4,14 @@ use std::cell::Cell;
 
 /// Measures a transfer rate over the ticks in which progress is required.
 #[derive(Default)]
-pub(crate) struct RateCheck {
+pub(crate) struct MinByteRateCheck {
     /// The ticks elapsed in the current measurement.
     elapsed_ticks: Cell<u32>,
     /// The total bytes transferred when the current measurement began.
     start_bytes: Cell<u64>,
 }
 
-impl RateCheck {
+impl MinByteRateCheck {
     /// Returns false if fewer than `bytes_min` bytes were transferred in `ticks` ticks. Call it on every tick that requires
     /// progress, with the total `bytes` so far.
     pub(crate) fn is_met(&self, bytes: u64, ticks: u32, bytes_min: u64) -> bool {

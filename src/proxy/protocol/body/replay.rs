@@ -27,13 +27,13 @@ pub(crate) struct ReplayBuffer<B> {
     data: RefCell<Vec<Bytes>>,
     trailers: RefCell<Option<HeaderMap>>,
     /// Bytes in `data`.
-    bytes: Cell<usize>,
+    buffered_bytes: Cell<usize>,
     bytes_max: usize,
     /// Whether buffering has stopped, because the body exceeds the limit or no retry can follow. The current attempt is then
     /// the last.
     is_too_large: Cell<bool>,
     is_ended: Cell<bool>,
-    attempt: Cell<u32>,
+    current_attempt: Cell<u32>,
 }
 
 impl<B> ReplayBody<B> {
@@ -43,11 +43,11 @@ impl<B> ReplayBody<B> {
             source: RefCell::new(source),
             data: RefCell::default(),
             trailers: RefCell::default(),
-            bytes: Cell::new(0),
+            buffered_bytes: Cell::new(0),
             bytes_max,
             is_too_large: Cell::new(false),
             is_ended: Cell::new(false),
-            attempt: Cell::new(0),
+            current_attempt: Cell::new(0),
         };
         Self {
             buffer: Rc::new(buffer),
@@ -60,7 +60,7 @@ impl<B> ReplayBody<B> {
     pub(crate) fn from_buffered(ended: B, buffered: BufferedBody) -> Self {
         let bytes = buffered.data.iter().map(Bytes::len).sum();
         let replay = Self::new(ended, bytes);
-        replay.buffer.bytes.set(bytes);
+        replay.buffer.buffered_bytes.set(bytes);
         replay.buffer.is_ended.set(true);
         replay.buffer.data.replace(buffered.data);
         replay.buffer.trailers.replace(buffered.trailers);
@@ -78,10 +78,10 @@ impl<B> ReplayBuffer<B> {
         if self.is_too_large.get() {
             return None;
         }
-        self.attempt.set(self.attempt.get() + 1);
+        self.current_attempt.set(self.current_attempt.get() + 1);
         Some(ReplayBody {
             buffer: Rc::clone(self),
-            attempt: self.attempt.get(),
+            attempt: self.current_attempt.get(),
             frames_sent: 0,
         })
     }
@@ -94,14 +94,14 @@ impl<B> ReplayBuffer<B> {
         let Some(data) = frame.data_ref().filter(|_| !self.is_too_large.get()) else {
             return;
         };
-        let bytes = self.bytes.get().saturating_add(data.len());
+        let bytes = self.buffered_bytes.get().saturating_add(data.len());
         // After the response begins, a stream may last for hours, and only the current attempt references the buffer.
         let is_wanted = Rc::strong_count(self) > 1;
         if bytes > self.bytes_max || !is_wanted || !push_frame(&mut self.data.borrow_mut(), data) {
             self.is_too_large.set(true);
             self.data.take();
         } else {
-            self.bytes.set(bytes);
+            self.buffered_bytes.set(bytes);
         }
     }
 }
@@ -119,8 +119,8 @@ where
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let this = &mut *self;
         let buffer = &this.buffer;
-        if buffer.attempt.get() != this.attempt {
-            return Poll::Ready(Some(Err(BodyError::Superseded)));
+        if buffer.current_attempt.get() != this.attempt {
+            return Poll::Ready(Some(Err(BodyError::SupersededByRetry)));
         }
         let buffered = buffer.data.borrow().get(this.frames_sent).cloned();
         if let Some(data) = buffered {
@@ -204,7 +204,7 @@ mod tests {
     }
 
     /// Returns a body of `pieces`, followed by a trailer.
-    fn body(pieces: &[&'static str]) -> ReadyBody {
+    fn ready_body(pieces: &[&'static str]) -> ReadyBody {
         let mut trailers = HeaderMap::new();
         trailers.insert("x-sum", "1".parse().unwrap());
         let data = pieces
@@ -214,7 +214,7 @@ mod tests {
         ReadyBody(frames.into_iter())
     }
 
-    async fn collected(replay: ReplayBody<ReadyBody>) -> (Bytes, bool) {
+    async fn collect_replay(replay: ReplayBody<ReadyBody>) -> (Bytes, bool) {
         let collected = replay.collect().await.unwrap();
         let has_trailer = collected.trailers().is_some();
         (collected.to_bytes(), has_trailer)
@@ -223,20 +223,23 @@ mod tests {
     #[tokio::test]
     async fn a_small_body_goes_out_whole_each_time_however_far_the_first_had_come() {
         for read_first in 0..4 {
-            let mut first = ReplayBody::new(body(&["one", "two"]), 6);
+            let mut first = ReplayBody::new(ready_body(&["one", "two"]), 6);
             let buffer = first.buffer();
             for _ in 0..read_first {
                 first.frame().await;
             }
             let second = buffer.replay().unwrap();
-            assert!(matches!(first.frame().await, Some(Err(BodyError::Superseded))));
+            assert!(matches!(
+                first.frame().await,
+                Some(Err(BodyError::SupersededByRetry))
+            ));
             assert_eq!(
-                collected(second).await,
+                collect_replay(second).await,
                 (Bytes::from("onetwo"), true),
                 "{read_first}"
             );
             assert_eq!(
-                collected(buffer.replay().unwrap()).await,
+                collect_replay(buffer.replay().unwrap()).await,
                 (Bytes::from("onetwo"), true)
             );
         }
@@ -244,25 +247,25 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_over_the_bound_passes_once() {
-        let first = ReplayBody::new(body(&["one", "two"]), 5);
+        let first = ReplayBody::new(ready_body(&["one", "two"]), 5);
         let buffer = first.buffer();
-        assert_eq!(collected(first).await, (Bytes::from("onetwo"), true));
+        assert_eq!(collect_replay(first).await, (Bytes::from("onetwo"), true));
         assert!(buffer.replay().is_none());
     }
 
     #[tokio::test]
     async fn a_body_in_very_many_frames_passes_once() {
         for (frames, is_kept) in [(1024, true), (1025, false)] {
-            let first = ReplayBody::new(body(&vec!["x"; frames]), 64 << 10);
+            let first = ReplayBody::new(ready_body(&vec!["x"; frames]), 64 << 10);
             let buffer = first.buffer();
-            assert_eq!(collected(first).await.0.len(), frames);
+            assert_eq!(collect_replay(first).await.0.len(), frames);
             assert_eq!(buffer.replay().is_some(), is_kept);
         }
     }
 
     #[tokio::test]
     async fn nothing_is_kept_once_nobody_would_send_it_again() {
-        let mut first = ReplayBody::new(body(&["one", "two"]), 6);
+        let mut first = ReplayBody::new(ready_body(&["one", "two"]), 6);
         let buffer = first.buffer();
         first.frame().await;
         assert_eq!(first.buffer.data.borrow().len(), 1);

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::error::BodyError;
 use crate::protocol::body::inbound::InboundBody;
 use crate::protocol::body::replay::ReplayBody;
-use crate::protocol::body::upload::{ClientBody, UploadMonitor, Uploads};
+use crate::protocol::body::upload::{ActiveUploads, ClientBody, UploadMonitor};
 use crate::protocol::headers::sanitize::drop_untrusted_trailers;
 
 /// The request body that is sent to an upstream.
@@ -30,7 +30,7 @@ pub(crate) enum RequestBody {
 /// The forwarding progress of a streamed request body.
 #[derive(Default)]
 pub(crate) struct BodyProgress {
-    frames: Cell<u64>,
+    frame_count: Cell<u64>,
     last_frame_at: Cell<Option<Instant>>,
     awaits_client: Cell<bool>,
     has_failed: Cell<bool>,
@@ -39,8 +39,8 @@ pub(crate) struct BodyProgress {
 
 impl BodyProgress {
     /// Returns the number of frames forwarded so far.
-    pub(crate) fn frames(&self) -> u64 {
-        self.frames.get()
+    pub(crate) fn frame_count(&self) -> u64 {
+        self.frame_count.get()
     }
 
     /// Returns the time at which the last frame was forwarded or the body ended.
@@ -49,7 +49,7 @@ impl BodyProgress {
     }
 
     /// Returns whether the upstream is ready for more data that the client has not sent yet.
-    pub(crate) fn waits_for_client(&self) -> bool {
+    pub(crate) fn awaits_client(&self) -> bool {
         self.awaits_client.get()
     }
 
@@ -72,9 +72,9 @@ impl BodyProgress {
     pub(crate) fn record(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>) {
         match polled {
             // The request continues in another attempt.
-            Poll::Ready(Some(Err(BodyError::Superseded))) => return,
+            Poll::Ready(Some(Err(BodyError::SupersededByRetry))) => return,
             Poll::Ready(Some(Err(BodyError::TooLarge))) => self.is_too_large.set(true),
-            Poll::Ready(Some(Ok(_))) => self.frames.set(self.frames.get() + 1),
+            Poll::Ready(Some(Ok(_))) => self.frame_count.set(self.frame_count.get() + 1),
             Poll::Ready(Some(Err(_))) => self.has_failed.set(true),
             Poll::Ready(None) | Poll::Pending => {}
         }
@@ -87,7 +87,7 @@ impl BodyProgress {
 
 impl RequestBody {
     /// Wraps a client's request body, limited to `bytes_max` bytes. `uploads` belongs to the request's connection.
-    pub(crate) fn new(inbound: InboundBody, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
+    pub(crate) fn new(inbound: InboundBody, uploads: &Rc<ActiveUploads>, bytes_max: u64) -> Self {
         if inbound.is_end_stream() {
             return Self::Empty;
         }
@@ -103,9 +103,9 @@ impl RequestBody {
     }
 
     /// Adds the size of each part to `counter`, once even if it is retried. Must be called before [`Self::enable_replay`].
-    pub(crate) fn count_bytes(&mut self, counter: &Rc<Cell<u64>>) {
+    pub(crate) fn attach_byte_counter(&mut self, counter: &Rc<Cell<u64>>) {
         if let Self::Streamed(body, _) = self {
-            body.count_bytes(counter);
+            body.attach_byte_counter(counter);
         }
     }
 
@@ -166,7 +166,7 @@ impl Body for RequestBody {
             Self::Streamed(body, progress) => (Pin::new(&mut **body).poll_frame(cx), progress),
             Self::Replayable(replay, progress) => (Pin::new(replay).poll_frame(cx), progress),
         };
-        drop_untrusted(&mut polled);
+        drop_spoofable_trailers(&mut polled);
         progress.record(&polled);
         polled
     }
@@ -189,7 +189,7 @@ impl Body for RequestBody {
 }
 
 /// Removes trailers that could spoof the headers that Weir sets.
-fn drop_untrusted<E>(polled: &mut Poll<Option<Result<Frame<Bytes>, E>>>) {
+fn drop_spoofable_trailers<E>(polled: &mut Poll<Option<Result<Frame<Bytes>, E>>>) {
     if let Poll::Ready(Some(Ok(frame))) = polled
         && let Some(trailers) = frame.trailers_mut()
     {

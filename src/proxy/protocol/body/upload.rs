@@ -12,9 +12,9 @@ use hyper::body::{Body, Frame, SizeHint};
 use tokio::sync::{Notify, oneshot};
 
 use super::copy::{BodyCopier, BufferedBody};
-use super::discard::discard_stream;
+use super::discard::spawn_body_discard;
 use super::error::BodyError;
-use super::min_rate::RateCheck;
+use super::min_rate::MinByteRateCheck;
 use super::{InboundBody, ReplayBody};
 use crate::protocol::headers::sanitize::drop_with_aliases;
 
@@ -30,7 +30,7 @@ pub(crate) struct ClientBody {
     inbound: Option<InboundBody>,
     /// The bytes that may still be read within the size limit.
     remaining_bytes: u64,
-    stream: Option<TrackedStream>,
+    stream: Option<UploadRegistration>,
     /// The copies being made for mirrors.
     copiers: Vec<BodyCopier>,
     /// Names to remove from its trailers, before mirrors and retries copy them.
@@ -40,14 +40,14 @@ pub(crate) struct ClientBody {
 }
 
 /// The registration of an HTTP/2 body with the uploads of its connection.
-struct TrackedStream {
-    uploads: Rc<Uploads>,
+struct UploadRegistration {
+    uploads: Rc<ActiveUploads>,
     monitor: Rc<UploadMonitor>,
 }
 
 /// The request bodies in progress on one HTTP/2 connection: those of its open streams, and of some that have been reset.
-pub(crate) struct Uploads {
-    active: RefCell<Vec<Rc<UploadMonitor>>>,
+pub(crate) struct ActiveUploads {
+    monitors: RefCell<Vec<Rc<UploadMonitor>>>,
     /// The time limit for discarding the unread rest of a body.
     discard_timeout: Duration,
     /// Whether the connection is closing.
@@ -60,18 +60,18 @@ pub(crate) struct Uploads {
 pub(crate) struct UploadMonitor {
     /// Whether the reader is waiting for data from the client.
     awaits_client: Cell<bool>,
-    bytes: Cell<u64>,
-    rate: RateCheck,
-    has_response: Cell<bool>,
+    received_bytes: Cell<u64>,
+    rate: MinByteRateCheck,
+    has_response_started: Cell<bool>,
     is_too_slow: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
-impl Uploads {
+impl ActiveUploads {
     /// Creates an empty set. Unread bodies are discarded for up to `discard_timeout`.
     pub(crate) fn new(discard_timeout: Duration) -> Self {
         Self {
-            active: RefCell::default(),
+            monitors: RefCell::default(),
             discard_timeout,
             is_closing: Rc::default(),
             idle_notify: Notify::new(),
@@ -85,17 +85,17 @@ impl Uploads {
 
     /// Discards the rest of `body` in the background while the response is sent.
     pub(crate) fn discard(&self, body: InboundBody) {
-        discard_stream(body, self.discard_timeout, Rc::clone(&self.is_closing));
+        spawn_body_discard(body, self.discard_timeout, Rc::clone(&self.is_closing));
     }
 
     /// Aborts each body that delivers fewer than `bytes` bytes in `ticks` ticks of waiting. Call it on every tick.
     pub(crate) fn check_rates(&self, ticks: u32, bytes: u64) {
-        let active = self.active.borrow();
+        let active = self.monitors.borrow();
         active.iter().for_each(|monitor| monitor.check_rate(ticks, bytes));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.active.borrow().is_empty()
+        self.monitors.borrow().is_empty()
     }
 
     /// Waits until no body is being forwarded.
@@ -107,12 +107,12 @@ impl Uploads {
 
     fn register(&self) -> Rc<UploadMonitor> {
         let monitor = Rc::<UploadMonitor>::default();
-        self.active.borrow_mut().push(Rc::clone(&monitor));
+        self.monitors.borrow_mut().push(Rc::clone(&monitor));
         monitor
     }
 
     fn unregister(&self, monitor: &Rc<UploadMonitor>) {
-        let mut active = self.active.borrow_mut();
+        let mut active = self.monitors.borrow_mut();
         if let Some(index) = active.iter().position(|known| Rc::ptr_eq(known, monitor)) {
             active.swap_remove(index);
         }
@@ -124,8 +124,8 @@ impl Uploads {
 
 impl UploadMonitor {
     fn check_rate(&self, ticks: u32, bytes: u64) {
-        let is_enforced = self.awaits_client.get() && !self.has_response.get();
-        if is_enforced && !self.rate.is_met(self.bytes.get(), ticks, bytes) {
+        let is_enforced = self.awaits_client.get() && !self.has_response_started.get();
+        if is_enforced && !self.rate.is_met(self.received_bytes.get(), ticks, bytes) {
             self.is_too_slow.set(true);
             self.waker.borrow().iter().for_each(Waker::wake_by_ref);
         }
@@ -133,7 +133,7 @@ impl UploadMonitor {
 
     /// Records that the response has begun. From now on the client may be idle, as in gRPC streams.
     pub(crate) fn record_response_start(&self) {
-        self.has_response.set(true);
+        self.has_response_started.set(true);
     }
 
     /// Returns whether the body was aborted for arriving too slowly.
@@ -152,7 +152,8 @@ impl UploadMonitor {
             }
             Poll::Ready(Some(Ok(frame))) => {
                 let bytes = data_bytes(frame);
-                self.bytes.set(self.bytes.get().wrapping_add(bytes));
+                self.received_bytes
+                    .set(self.received_bytes.get().wrapping_add(bytes));
             }
             Poll::Ready(_) => {}
         }
@@ -161,9 +162,9 @@ impl UploadMonitor {
 
 impl ClientBody {
     /// Wraps a request body, limited to `bytes_max` bytes. `uploads` belongs to the request's connection.
-    pub(crate) fn new(inbound: InboundBody, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
+    pub(crate) fn new(inbound: InboundBody, uploads: &Rc<ActiveUploads>, bytes_max: u64) -> Self {
         let has_stream = inbound.is_http2() && !inbound.is_end_stream();
-        let stream = has_stream.then(|| TrackedStream {
+        let stream = has_stream.then(|| UploadRegistration {
             uploads: Rc::clone(uploads),
             monitor: uploads.register(),
         });
@@ -177,7 +178,7 @@ impl ClientBody {
         }
     }
 
-    pub(crate) fn count_bytes(&mut self, counter: &Rc<Cell<u64>>) {
+    pub(crate) fn attach_byte_counter(&mut self, counter: &Rc<Cell<u64>>) {
         self.received_bytes = Some(Rc::clone(counter));
     }
 

@@ -8,13 +8,13 @@ use weir_config::IdGenerator;
 
 /// Generates the correlation IDs of one worker's requests.
 #[derive(Default)]
-pub(crate) struct CorrelationIds {
+pub(crate) struct CorrelationIdGenerator {
     /// The UUID with which all of this worker's counter-based IDs begin.
     prefix: OnceCell<String>,
     count: Cell<u64>,
 }
 
-impl CorrelationIds {
+impl CorrelationIdGenerator {
     /// Returns a new ID in the format that `generator` selects.
     pub(crate) fn next(&self, generator: IdGenerator, rng: &mut impl RngCore) -> HeaderValue {
         let text = match generator {
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn names_are_random_uuids_or_numbers_of_one() {
-        let (names, mut rng) = (CorrelationIds::default(), StdRng::seed_from_u64(1));
+        let (names, mut rng) = (CorrelationIdGenerator::default(), StdRng::seed_from_u64(1));
         let mut next = |generator| names.next(generator, &mut rng).to_str().unwrap().to_owned();
         let form = regex::Regex::new("^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$");
         let form = form.unwrap();

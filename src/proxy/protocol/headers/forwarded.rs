@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
-use weir_config::request::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
+use weir_config::request::client_ip::{X_FORWARDED_FOR, forwarded, hop_addresses, is_trusted};
 use weir_config::{ClientIpHeader, ProxyConfig, UrlScheme};
 use weir_core::decide::headers::HeaderSink as _;
 
@@ -47,7 +47,7 @@ impl ClientPeer {
         Self {
             address,
             is_trusted: is_trusted(address, &config.trusted_proxies),
-            address_text: address_value(address),
+            address_text: ip_header_value(address),
             scheme: UrlScheme::Http,
             certificate: ClientCertificate::default(),
             client_ip_header: config.client_ip_header,
@@ -58,7 +58,7 @@ impl ClientPeer {
     pub(crate) fn format_address(&self, client: IpAddr) -> Cow<'_, HeaderValue> {
         match client == self.address {
             true => Cow::Borrowed(&self.address_text),
-            false => Cow::Owned(address_value(client)),
+            false => Cow::Owned(ip_header_value(client)),
         }
     }
 
@@ -80,15 +80,15 @@ impl ClientPeer {
     }
 }
 
-fn address_value(address: IpAddr) -> HeaderValue {
+fn ip_header_value(address: IpAddr) -> HeaderValue {
     HeaderValue::try_from(address.to_string()).expect("an address is visible ASCII")
 }
 
 /// Returns the scheme that the client used: the one that a trusted `peer` reports, or else that of the connection.
 pub(crate) fn client_scheme(headers: &HeaderMap, peer: &ClientPeer) -> UrlScheme {
     let reported = || match peer.client_ip_header {
-        ClientIpHeader::XForwardedFor => first_proto(headers),
-        ClientIpHeader::Forwarded => nearest_proto(headers),
+        ClientIpHeader::XForwardedFor => first_x_forwarded_proto(headers),
+        ClientIpHeader::Forwarded => last_forwarded_proto(headers),
     };
     let reported = if peer.is_trusted { reported() } else { None };
     reported.and_then(parse_scheme).unwrap_or(peer.scheme)
@@ -103,13 +103,13 @@ fn parse_scheme(proto: &[u8]) -> Option<UrlScheme> {
 
 /// Returns the first `X-Forwarded-Proto` value. If proxies append to the list, that is the client's scheme and the one that
 /// upstreams use.
-fn first_proto(headers: &HeaderMap) -> Option<&[u8]> {
+fn first_x_forwarded_proto(headers: &HeaderMap) -> Option<&[u8]> {
     let list = headers.get(X_FORWARDED_PROTO)?.as_bytes();
     list.split(|&b| b == b',').next().map(<[u8]>::trim_ascii)
 }
 
 /// Returns the `proto` of the last `Forwarded` element, which the nearest proxy added.
-fn nearest_proto(headers: &HeaderMap) -> Option<&[u8]> {
+fn last_forwarded_proto(headers: &HeaderMap) -> Option<&[u8]> {
     let line = headers.get_all(header::FORWARDED).iter().next_back()?;
     forwarded::parse_hops(line.as_bytes()).next().flatten()?.proto
 }
@@ -141,7 +141,7 @@ pub(crate) fn set_forwarding_headers<'f>(
         }
         ClientIpHeader::Forwarded => append_forwarded(fields.map_mut(), peer, host),
     }
-    if let Some(certificate) = &peer.certificate.header {
+    if let Some(certificate) = &peer.certificate.xfcc_header {
         append_certificate(fields.map_mut(), certificate);
     }
     if let Some(host) = host.filter(|_| !peer.is_trusted || !fields.has(&X_FORWARDED_HOST)) {
@@ -156,10 +156,10 @@ fn append_forwarded_for(fields: &mut HeaderWriter<'_>, peer: &ClientPeer) {
     if !peer.is_trusted || !fields.has(&X_FORWARDED_FOR) {
         return fields.set(&X_FORWARDED_FOR, &peer.address_text);
     }
-    let mut list = join_lines(fields.map(), &X_FORWARDED_FOR);
+    let mut list = join_header_values(fields.map(), &X_FORWARDED_FOR);
     list.extend_from_slice(b", ");
     list.extend_from_slice(peer.address_text.as_bytes());
-    insert(fields.map_mut(), X_FORWARDED_FOR, list, &peer.address_text);
+    insert_or_fallback(fields.map_mut(), X_FORWARDED_FOR, list, &peer.address_text);
 }
 
 /// Appends an element to `Forwarded`, and repeats its addresses in `X-Forwarded-For`, which more upstreams read.
@@ -167,39 +167,39 @@ fn append_forwarded(headers: &mut HeaderMap, peer: &ClientPeer, host: Option<&He
     headers.remove(X_FORWARDED_HOST);
     let (mut elements, mut addresses) = (Vec::new(), Vec::new());
     if peer.is_trusted {
-        elements = join_lines(headers, &header::FORWARDED);
-        addresses.extend(hops(headers, ClientIpHeader::Forwarded).map_while(|hop| hop));
+        elements = join_header_values(headers, &header::FORWARDED);
+        addresses.extend(hop_addresses(headers, ClientIpHeader::Forwarded).map_while(|hop| hop));
     }
     addresses.reverse();
     let hops = addresses.iter().map(IpAddr::to_string);
     let addresses: Vec<_> = hops.chain([peer.address.to_string()]).collect();
     let list = addresses.join(", ").into_bytes();
-    insert(headers, X_FORWARDED_FOR, list, &peer.address_text);
+    insert_or_fallback(headers, X_FORWARDED_FOR, list, &peer.address_text);
     let host = host.map(HeaderValue::as_bytes);
-    forwarded::append(&mut elements, peer.address, peer.scheme.as_str().as_bytes(), host);
+    forwarded::append_hop(&mut elements, peer.address, peer.scheme.as_str().as_bytes(), host);
     let fallback = HeaderValue::from_static("for=unknown");
-    insert(headers, header::FORWARDED, elements, &fallback);
+    insert_or_fallback(headers, header::FORWARDED, elements, &fallback);
 }
 
 /// Appends the certificate of the nearest hop to `X-Forwarded-Client-Cert`, after any that a trusted proxy reported for its own
 /// client.
 fn append_certificate(headers: &mut HeaderMap, certificate: &HeaderValue) {
-    let mut value = join_lines(headers, &X_FORWARDED_CLIENT_CERT);
+    let mut value = join_header_values(headers, &X_FORWARDED_CLIENT_CERT);
     if !value.is_empty() {
         value.push(b',');
     }
     value.extend_from_slice(certificate.as_bytes());
-    insert(headers, X_FORWARDED_CLIENT_CERT, value, certificate);
+    insert_or_fallback(headers, X_FORWARDED_CLIENT_CERT, value, certificate);
 }
 
 /// Joins all lines of a header with commas (RFC 9110 §5.3).
-fn join_lines(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
+fn join_header_values(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
     let lines: Vec<_> = headers.get_all(name).iter().map(HeaderValue::as_bytes).collect();
     lines.join(&b", "[..])
 }
 
 /// Sets the header `name` to `value`. Valid lines stay valid when joined, so `fallback` is only a safeguard.
-fn insert(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, fallback: &HeaderValue) {
+fn insert_or_fallback(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, fallback: &HeaderValue) {
     let value = HeaderValue::from_maybe_shared(Bytes::from(value));
     headers.insert(name, value.unwrap_or_else(|_| fallback.clone()));
 }
@@ -211,7 +211,7 @@ mod tests {
     use super::*;
     use crate::client_ip::client_ip;
 
-    fn peer(setting: &str, address: &str, tls: bool) -> ClientPeer {
+    fn test_client_peer(setting: &str, address: &str, tls: bool) -> ClientPeer {
         let yaml = format!(
             "node_id: a\nupstreams: [{{name: up, targets: [http://h:1]}}]\n\
              proxy: {{trusted_proxies: [10.0.0.0/8], client_ip_header: {setting}}}"
@@ -220,7 +220,7 @@ mod tests {
         let peer = ClientPeer::new(address.parse().unwrap(), &config.proxy);
         if tls {
             return peer.with_tls(ClientCertificate {
-                header: Some(HeaderValue::from_static("Hash=00")),
+                xfcc_header: Some(HeaderValue::from_static("Hash=00")),
                 name: None,
             });
         }
@@ -233,7 +233,7 @@ mod tests {
         tls: bool,
         sent: &[(&'static str, &str)],
     ) -> Vec<String> {
-        let peer = peer(setting, address, tls);
+        let peer = test_client_peer(setting, address, tls);
         let mut headers = HeaderMap::new();
         for (name, value) in sent {
             headers.append(*name, value.parse().unwrap());
@@ -403,7 +403,7 @@ mod tests {
                 Http,
             ),
         ] {
-            let (peer, mut headers) = (peer(setting, address, tls), HeaderMap::new());
+            let (peer, mut headers) = (test_client_peer(setting, address, tls), HeaderMap::new());
             headers.insert(sent.0, sent.1.parse().unwrap());
             assert_eq!(
                 client_scheme(&headers, &peer),

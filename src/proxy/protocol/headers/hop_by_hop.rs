@@ -51,8 +51,8 @@ pub(crate) fn remove_matching(headers: &mut HeaderMap, is_unwanted: impl Fn(&str
 /// Returns whether `headers` contains `name`. For a small map, a linear scan costs less than a hash lookup.
 #[inline]
 pub(crate) fn has_header(headers: &HeaderMap, name: &HeaderName) -> bool {
-    const LINEAR_SCAN_MAX: usize = 8;
-    if headers.keys_len() <= LINEAR_SCAN_MAX {
+    const LINEAR_SCAN_HEADERS_MAX: usize = 8;
+    if headers.keys_len() <= LINEAR_SCAN_HEADERS_MAX {
         headers.keys().any(|known| known == name)
     } else {
         headers.contains_key(name)
@@ -87,7 +87,7 @@ pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
 
 /// Converts the headers that `peer` sent on behalf of `client` into those for the upstream. `host` is the requested host, and
 /// remains the upstream's `Host`.
-pub(crate) fn prepare_request(
+pub(crate) fn prepare_upstream_headers(
     (headers, lines): (&mut HeaderMap, Option<&mut HeaderLines>),
     version: Version,
     (peer, client): (&ClientPeer, IpAddr),
@@ -144,7 +144,7 @@ pub(crate) fn client_request_id(headers: &HeaderMap, peer: &ClientPeer) -> Optio
 /// Returns whether `Connection` lists `close`, so that the connection ends after this message.
 pub(crate) fn has_connection_close(headers: &HeaderMap) -> bool {
     has_header(headers, &header::CONNECTION)
-        && tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"close"))
+        && header_tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"close"))
 }
 
 /// Returns the declared `Content-Length`. If it is repeated, all values are equal (RFC 9112 §6.3).
@@ -157,7 +157,7 @@ pub(crate) fn content_length(headers: &HeaderMap) -> Option<u64> {
 /// Returns whether `Connection` lists `keep-alive`, with which an HTTP/1.0 client asks for a persistent connection (RFC 9112
 /// §9.3).
 pub(crate) fn requests_keep_alive(headers: &HeaderMap) -> bool {
-    tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"keep-alive"))
+    header_tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"keep-alive"))
 }
 
 /// Returns whether `Max-Forwards` is zero, so that an OPTIONS request must not be forwarded (RFC 9110 §7.6.2).
@@ -181,7 +181,7 @@ pub(crate) fn keep_alive_timeout(headers: &HeaderMap) -> Option<Duration> {
     if !has_header(headers, &KEEP_ALIVE) {
         return None;
     }
-    tokens(headers, &KEEP_ALIVE).find_map(|parameter| {
+    header_tokens(headers, &KEEP_ALIVE).find_map(|parameter| {
         let (name, value) = std::str::from_utf8(parameter).ok()?.split_once('=')?;
         let seconds = value.trim().trim_matches('"').parse().ok();
         let is_timeout = name.trim().eq_ignore_ascii_case("timeout");
@@ -207,10 +207,10 @@ pub(crate) fn requested_upgrade<B>(request: &Request<B>) -> Option<HeaderValue> 
     }
     let protocols = headers.get(header::UPGRADE)?;
     let is_upgrade = request.version() == Version::HTTP_11
-        && tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"upgrade"));
+        && header_tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"upgrade"));
     let is_single = headers.get_all(header::UPGRADE).iter().nth(1).is_none();
     let is_misused = is_websocket(protocols) && request.method() != Method::GET;
-    let is_opaque = !tokens(headers, &header::UPGRADE).any(carries_http);
+    let is_opaque = !header_tokens(headers, &header::UPGRADE).any(is_http_upgrade_protocol);
     (is_upgrade && is_single && is_opaque && !is_misused).then(|| protocols.clone())
 }
 
@@ -220,7 +220,7 @@ pub(crate) fn is_websocket(upgrade: &HeaderValue) -> bool {
 }
 
 /// Whether `protocol`, a name with or without a version, is HTTP or wraps it (RFC 7540 §3.2, RFC 2817).
-fn carries_http(protocol: &[u8]) -> bool {
+fn is_http_upgrade_protocol(protocol: &[u8]) -> bool {
     let name = protocol.split(|&b| b == b'/').next().unwrap_or_default();
     let carriers = [&b"h2c"[..], b"h2", b"http", b"tls"];
     carriers.iter().any(|known| name.eq_ignore_ascii_case(known))
@@ -228,8 +228,8 @@ fn carries_http(protocol: &[u8]) -> bool {
 
 /// Removes and returns the `Upgrade` header of a 426 response (RFC 9110 §15.5.22). Returns `None` if [`requested_upgrade`]
 /// would not allow its protocols.
-pub(crate) fn take_required_upgrade(headers: &mut HeaderMap) -> Option<HeaderValue> {
-    let is_opaque = !tokens(headers, &header::UPGRADE).any(carries_http);
+pub(crate) fn take_426_upgrade_header(headers: &mut HeaderMap) -> Option<HeaderValue> {
+    let is_opaque = !header_tokens(headers, &header::UPGRADE).any(is_http_upgrade_protocol);
     headers.remove(header::UPGRADE).filter(|_| is_opaque)
 }
 
@@ -275,7 +275,7 @@ fn connection_options(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
                 | "x-request-id"
         )
     };
-    tokens(headers, &header::CONNECTION)
+    header_tokens(headers, &header::CONNECTION)
         .filter(|token| !is_keep_alive(token))
         .filter_map(|token| HeaderName::from_bytes(token).ok())
         .filter(|name| !is_protected(name))
@@ -285,10 +285,10 @@ fn connection_options(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
 /// Returns whether the client accepts trailers (RFC 9110 §10.1.4).
 pub(crate) fn accepts_trailers(headers: &HeaderMap) -> bool {
     has_header(headers, &header::TE)
-        && tokens(headers, &header::TE).any(|token| token.eq_ignore_ascii_case(b"trailers"))
+        && header_tokens(headers, &header::TE).any(|token| token.eq_ignore_ascii_case(b"trailers"))
 }
 
-fn tokens<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h [u8]> {
+fn header_tokens<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h [u8]> {
     let lines = headers.get_all(name).iter();
     let tokens = lines.flat_map(|line| line.as_bytes().split(|&b| b == b','));
     tokens.map(<[u8]>::trim_ascii)
@@ -298,7 +298,7 @@ fn tokens<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item =
 mod tests {
     use super::*;
 
-    fn map(fields: &[(&'static str, &str)]) -> HeaderMap {
+    fn header_map(fields: &[(&'static str, &str)]) -> HeaderMap {
         let pair = |(name, value): &(&'static str, &str)| {
             (
                 HeaderName::from_static(name),
@@ -312,7 +312,7 @@ mod tests {
         map
     }
 
-    fn peer(trusted: bool) -> ClientPeer {
+    fn test_client_peer(trusted: bool) -> ClientPeer {
         let networks = if trusted { "192.0.2.9" } else { "[]" };
         let yaml = format!(
             "node_id: a\nupstreams: [{{name: up, targets: [http://h:1]}}]\nproxy: {{trusted_proxies: {networks}}}"
@@ -322,11 +322,11 @@ mod tests {
     }
 
     fn prepared_headers(fields: &[(&'static str, &str)], trusted: bool) -> HeaderMap {
-        let mut headers = map(fields);
+        let mut headers = header_map(fields);
         let host = HeaderValue::from_static("a.test");
         let id = HeaderValue::from_static("id-1");
-        let peer = peer(trusted);
-        prepare_request(
+        let peer = test_client_peer(trusted);
+        prepare_upstream_headers(
             (&mut headers, None),
             Version::HTTP_2,
             (&peer, peer.address),
@@ -338,7 +338,7 @@ mod tests {
 
     #[test]
     fn connection_bound_fields_and_nominated_ones_do_not_pass() {
-        let mut headers = map(&[
+        let mut headers = header_map(&[
             ("connection", "close, X-Secret"),
             ("connection", "host,x-forwarded-for"),
             ("keep-alive", "timeout=5"),
@@ -405,7 +405,12 @@ mod tests {
     #[test]
     fn only_a_trusted_peer_names_the_request_and_only_sanely() {
         let long = "x".repeat(REQUEST_ID_BYTES_MAX + 1);
-        let id = |value: &str, trusted| client_request_id(&map(&[("x-request-id", value)]), &peer(trusted));
+        let id = |value: &str, trusted| {
+            client_request_id(
+                &header_map(&[("x-request-id", value)]),
+                &test_client_peer(trusted),
+            )
+        };
         assert!(id("abc-1", true).is_some() && id(&long[1..], true).is_some());
         assert!(id("abc-1", false).is_none() && id(&long, true).is_none() && id("a b", true).is_none());
     }
@@ -420,10 +425,10 @@ mod tests {
             ("timeout=-1", None),
             ("5", None),
         ] {
-            let said = keep_alive_timeout(&map(&[("keep-alive", value)]));
+            let said = keep_alive_timeout(&header_map(&[("keep-alive", value)]));
             assert_eq!(said, expected.map(Duration::from_secs), "{value}");
         }
-        assert_eq!(keep_alive_timeout(&map(&[])), None);
+        assert_eq!(keep_alive_timeout(&header_map(&[])), None);
     }
 
     #[test]
@@ -434,7 +439,7 @@ mod tests {
             ("12", false, "11"),
             ("x", false, "x"),
         ] {
-            let mut headers = map(&[("max-forwards", sent)]);
+            let mut headers = header_map(&[("max-forwards", sent)]);
             assert_eq!(is_at_last_hop(&headers), is_last, "{sent}");
             decrement_max_forwards(&mut headers);
             assert_eq!(headers["max-forwards"], left, "{sent}");
@@ -443,16 +448,16 @@ mod tests {
 
     #[test]
     fn only_chunked_alone_is_a_known_transfer_coding() {
-        assert!(transfer_coding_is_known(&map(&[])));
-        assert!(transfer_coding_is_known(&map(&[(
+        assert!(transfer_coding_is_known(&header_map(&[])));
+        assert!(transfer_coding_is_known(&header_map(&[(
             "transfer-encoding",
             " Chunked"
         )])));
-        assert!(!transfer_coding_is_known(&map(&[(
+        assert!(!transfer_coding_is_known(&header_map(&[(
             "transfer-encoding",
             "gzip, chunked"
         )])));
         let twice = [("transfer-encoding", "gzip"), ("transfer-encoding", "chunked")];
-        assert!(!transfer_coding_is_known(&map(&twice)));
+        assert!(!transfer_coding_is_known(&header_map(&twice)));
     }
 }

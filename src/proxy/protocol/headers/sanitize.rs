@@ -40,7 +40,7 @@ const FORWARDED_PREFIX: &str = "x-forwarded-";
 
 /// Removes `Proxy` and the aliases of protected headers: names such as `X_Forwarded_For`, which CGI, WSGI and similar
 /// interfaces map to the same variable.
-pub(crate) fn drop_untrusted(headers: &mut HeaderMap) {
+pub(crate) fn drop_untrusted_headers(headers: &mut HeaderMap) {
     remove_matching(headers, |name| name == PROXY_HEADER || is_protected_alias(name));
 }
 
@@ -133,7 +133,7 @@ mod tests {
         }
     }
 
-    fn names(drop: impl Fn(&mut HeaderMap), names: &[&'static str]) -> Vec<String> {
+    fn surviving_header_names(drop: impl Fn(&mut HeaderMap), names: &[&'static str]) -> Vec<String> {
         let pair = |name: &&'static str| (HeaderName::from_static(name), http::HeaderValue::from_static("1"));
         let mut headers: HeaderMap = names.iter().map(pair).collect();
         drop(&mut headers);
@@ -156,7 +156,7 @@ mod tests {
             "content.length",
             "x_forwarder",
         ];
-        let left = names(drop_untrusted, &sent);
+        let left = surviving_header_names(drop_untrusted_headers, &sent);
         assert_eq!(left, ["my_field", "x-forwarded-for", "x_forwarder"]);
     }
 
@@ -175,7 +175,7 @@ mod tests {
             "content-digest",
             "x_sum",
         ];
-        let left = names(drop_forbidden_trailers, &sent);
+        let left = surviving_header_names(drop_forbidden_trailers, &sent);
         assert_eq!(
             left,
             ["content-digest", "etag", "grpc-status", "server-timing", "x_sum"]
@@ -192,6 +192,6 @@ mod tests {
             "authorization",
             "x-sum",
         ];
-        assert_eq!(names(drop_untrusted_trailers, &sent), ["x-sum"]);
+        assert_eq!(surviving_header_names(drop_untrusted_trailers, &sent), ["x-sum"]);
     }
 }

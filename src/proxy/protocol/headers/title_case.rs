@@ -27,11 +27,11 @@ impl TitleCase {
             let rest = text.get_mut(next..).unwrap_or_default();
             let name = memchr::memchr(b':', rest).and_then(|colon| rest.get_mut(..colon));
             let name = name.unwrap_or_default();
-            if respell(name, spellings) || respell(name, &IRREGULAR_NAMES) {
+            if apply_known_spelling(name, spellings) || apply_known_spelling(name, &IRREGULAR_NAMES) {
                 continue;
             }
             for word in name.split_mut(|&byte| byte == b'-') {
-                if !respell(word, &IRREGULAR_WORDS)
+                if !apply_known_spelling(word, &IRREGULAR_WORDS)
                     && let Some(first) = word.first_mut()
                 {
                     first.make_ascii_uppercase();
@@ -42,7 +42,7 @@ impl TitleCase {
 }
 
 /// Replaces `text` with its case-insensitive match in `known`. Returns whether there is one.
-fn respell(text: &mut [u8], known: &[impl AsRef<[u8]>]) -> bool {
+fn apply_known_spelling(text: &mut [u8], known: &[impl AsRef<[u8]>]) -> bool {
     let found = known
         .iter()
         .find(|known| known.as_ref().eq_ignore_ascii_case(text));

@@ -11,7 +11,7 @@ use super::hop_by_hop::is_hop_by_hop;
 use crate::protocol::http1::write_field;
 
 /// The capacity to reserve for the headers that Weir adds to most messages.
-pub(crate) const ADDED_HEADER_BYTES: usize = 384;
+pub(crate) const ADDED_HEADERS_CAPACITY_BYTES: usize = 384;
 
 /// Headers serialized for HTTP/1, with lowercase names. They are written after those in the message's header map.
 pub(crate) type HeaderLines = Vec<u8>;
@@ -21,10 +21,10 @@ pub(crate) type HeaderLines = Vec<u8>;
 pub(crate) struct HeaderWriter<'f> {
     map: &'f mut HeaderMap,
     /// The serialized lines. If `None`, all headers go into the map.
-    lines: Option<&'f mut HeaderLines>,
+    serialized_lines: Option<&'f mut HeaderLines>,
     /// A bit set of the lengths of the names in the map. It usually proves that a name is absent without a lookup.
     name_length_mask: u64,
-    never_index_unique: bool,
+    never_index_unique_values: bool,
 }
 
 impl<'f> HeaderWriter<'f> {
@@ -35,16 +35,16 @@ impl<'f> HeaderWriter<'f> {
         };
         Self {
             map,
-            lines,
+            serialized_lines: lines,
             name_length_mask: length_mask,
-            never_index_unique: false,
+            never_index_unique_values: false,
         }
     }
 
     /// Keeps values that are unique to this message out of the HPACK table (RFC 7541 §6.2.3). They would evict values that do
     /// repeat, and each would be compared with all earlier ones.
-    pub(crate) fn never_index_unique(&mut self) {
-        self.never_index_unique = true;
+    pub(crate) fn never_index_unique_values(&mut self) {
+        self.never_index_unique_values = true;
     }
 
     /// Returns the header map, which excludes the serialized lines.
@@ -72,7 +72,7 @@ impl<'f> HeaderWriter<'f> {
     /// The value of the field `name`, in the map or the lines, if it is a number.
     pub(crate) fn numeric_value(&self, name: &HeaderName) -> Option<u64> {
         let in_lines = || {
-            let mut lines = self.lines.as_ref()?.rsplit(|byte| *byte == b'\n');
+            let mut lines = self.serialized_lines.as_ref()?.rsplit(|byte| *byte == b'\n');
             lines.find_map(|line| line.strip_prefix(name.as_str().as_bytes())?.strip_prefix(b":"))
         };
         let value = self.get(name).map(HeaderValue::as_bytes).or_else(in_lines)?;
@@ -89,28 +89,28 @@ impl<'f> HeaderWriter<'f> {
 
     /// Adds a value for `name` after any existing ones.
     pub(crate) fn append(&mut self, name: &HeaderName, value: &HeaderValue) {
-        match &mut self.lines {
+        match &mut self.serialized_lines {
             Some(lines) => write_field(name, value.as_bytes(), lines),
             None => drop(self.map.append(name, value.clone())),
         }
     }
 
     /// Sets a value that is unique to this message, such as a request ID.
-    pub(crate) fn set_unique(&mut self, name: &HeaderName, value: &HeaderValue) {
-        if self.lines.is_some() {
+    pub(crate) fn set_per_message_value(&mut self, name: &HeaderName, value: &HeaderValue) {
+        if self.serialized_lines.is_some() {
             return self.write(name, value.as_bytes());
         }
-        self.insert_unique(name, value.clone());
+        self.insert_per_message_value(name, value.clone());
     }
 
-    fn insert_unique(&mut self, name: &HeaderName, mut value: HeaderValue) {
-        value.set_sensitive(self.never_index_unique);
+    fn insert_per_message_value(&mut self, name: &HeaderName, mut value: HeaderValue) {
+        value.set_sensitive(self.never_index_unique_values);
         self.map.insert(name, value);
     }
 
     fn write(&mut self, name: &HeaderName, value: &[u8]) {
         self.remove(name);
-        if let Some(lines) = &mut self.lines {
+        if let Some(lines) = &mut self.serialized_lines {
             write_field(name, value, lines);
         }
     }
@@ -118,23 +118,23 @@ impl<'f> HeaderWriter<'f> {
 
 impl HeaderSink for HeaderWriter<'_> {
     fn set(&mut self, name: &HeaderName, value: &HeaderValue) {
-        match self.lines {
+        match self.serialized_lines {
             Some(_) => self.write(name, value.as_bytes()),
             None => self.map.set(name, value),
         }
     }
 
     fn set_number(&mut self, name: &HeaderName, number: u64) {
-        match self.lines {
+        match self.serialized_lines {
             Some(_) => self.write(name, itoa::Buffer::new().format(number).as_bytes()),
             None => self.map.set_number(name, number),
         }
     }
 
     fn set_count(&mut self, name: &HeaderName, count: u64) {
-        match self.lines {
+        match self.serialized_lines {
             Some(_) => self.set_number(name, count),
-            None => self.insert_unique(name, header_value(count)),
+            None => self.insert_per_message_value(name, header_value(count)),
         }
     }
 }

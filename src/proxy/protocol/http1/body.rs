@@ -126,7 +126,7 @@ impl ChunkedBody {
                 ChunkPart::Framing => unread.advance(scanned),
                 ChunkPart::Data => {
                     let data = unread.split_to(scanned).freeze();
-                    self.take_end(unread);
+                    self.take_terminator_if_next(unread);
                     return Ok(Some(Frame::data(data)));
                 }
                 ChunkPart::Trailers if self.scanner.is_done() => {
@@ -139,7 +139,7 @@ impl ChunkedBody {
     }
 
     /// Takes the end of the body if it directly follows the data, so that both can be forwarded in one write or frame.
-    fn take_end(&mut self, unread: &mut BytesMut) {
+    fn take_terminator_if_next(&mut self, unread: &mut BytesMut) {
         const END: &[u8] = b"\r\n0\r\n\r\n";
         let mut scanner = self.scanner;
         if unread.starts_with(END) && scanner.scan(END, &self.limits).1.is_ok() && scanner.is_done() {
@@ -184,15 +184,15 @@ mod tests {
         fields_max: 2,
         body_bytes_max: 100,
     };
-    const CHUNKS: &str = "3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
+    const SAMPLE_CHUNKED_BODY: &str = "3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
 
-    fn response_body() -> BodyReader {
+    fn response_body_reader() -> BodyReader {
         BodyReader::chunked(ChunkScanner::for_response(), &LIMITS)
     }
 
     /// Reads `text` in pieces of `size` bytes. Returns the data, the number of trailers and the bytes after the body.
-    fn read(text: &str, size: usize) -> (Vec<u8>, usize, BytesMut) {
-        let (mut body, mut unread) = (response_body(), BytesMut::new());
+    fn read_in_pieces(text: &str, size: usize) -> (Vec<u8>, usize, BytesMut) {
+        let (mut body, mut unread) = (response_body_reader(), BytesMut::new());
         let (mut data, mut trailers) = (Vec::new(), 0);
         for piece in text.as_bytes().chunks(size) {
             unread.extend_from_slice(piece);
@@ -212,18 +212,18 @@ mod tests {
     #[test]
     fn chunks_are_the_same_however_they_are_split() {
         for (end, trailers) in [("\r\n", 0), ("X-Sum: 1\r\nx-more:2\r\n\r\n", 2)] {
-            let text = format!("{CHUNKS}{end}next");
+            let text = format!("{SAMPLE_CHUNKED_BODY}{end}next");
             for size in 1..=text.len() {
                 let expected = (b"abcdefghijklmno".to_vec(), trailers, "next".into());
-                assert_eq!(read(&text, size), expected, "{size}");
+                assert_eq!(read_in_pieces(&text, size), expected, "{size}");
             }
         }
     }
 
     #[test]
     fn looking_ahead_scans_each_byte_once() {
-        let text = format!("{CHUNKS}X-Sum: 1\r\n\r\n");
-        let (mut body, mut unread) = (response_body(), Vec::new());
+        let text = format!("{SAMPLE_CHUNKED_BODY}X-Sum: 1\r\n\r\n");
+        let (mut body, mut unread) = (response_body_reader(), Vec::new());
         for byte in text.bytes() {
             // A second scan would reject the bytes that are overwritten here.
             unread.fill(0);
@@ -234,21 +234,21 @@ mod tests {
 
     #[test]
     fn looking_ahead_remembers_a_violation() {
-        let mut body = response_body();
+        let mut body = response_body_reader();
         assert_eq!(body.ends_within(b"2\n"), Err(Violation::Chunk));
         assert_eq!(body.ends_within(b"2\n\r\nok\r\n0\r\n\r\n"), Err(Violation::Chunk));
     }
 
     #[test]
     fn the_last_data_ends_the_body_if_the_end_arrived_with_it() {
-        let (mut body, mut unread) = (response_body(), BytesMut::from("2\r\nok\r\n0\r\n\r\n"));
+        let (mut body, mut unread) = (response_body_reader(), BytesMut::from("2\r\nok\r\n0\r\n\r\n"));
         assert!(body.next(&mut unread).unwrap().is_some());
         assert!(body.is_done() && unread.is_empty());
     }
 
     #[test]
     fn nothing_is_read_after_a_violation() {
-        let (mut body, mut unread) = (response_body(), BytesMut::from("2\n"));
+        let (mut body, mut unread) = (response_body_reader(), BytesMut::from("2\n"));
         assert_eq!(body.next(&mut unread).err(), Some(Violation::Chunk));
         unread = BytesMut::from("\r\nok\r\n0\r\n\r\n");
         assert_eq!(body.next(&mut unread).err(), Some(Violation::Chunk));
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn the_padding_of_a_chunk_size_is_not_buffered() {
-        let (mut body, mut unread) = (response_body(), BytesMut::from(&*format!("2{:10000}", "")));
+        let (mut body, mut unread) = (response_body_reader(), BytesMut::from(&*format!("2{:10000}", "")));
         assert!(body.next(&mut unread).unwrap().is_none());
         assert!(unread.is_empty());
     }

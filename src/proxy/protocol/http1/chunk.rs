@@ -13,15 +13,15 @@ const SIZE_DIGITS_MAX: u8 = 16;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ChunkScanner {
     /// Whether whitespace may follow a chunk size.
-    allows_padding: bool,
+    allows_space_after_size: bool,
     state: State,
     chunk_size: u64,
-    size_digits: u8,
+    size_digit_count: u8,
     /// The sum of the chunk sizes read so far.
-    total_bytes: u64,
+    total_chunk_bytes: u64,
     extension_bytes: usize,
     trailer_bytes: usize,
-    trailer_fields: usize,
+    trailer_field_count: usize,
 }
 
 /// The parts of a chunked body.
@@ -41,20 +41,20 @@ enum State {
     BeforeSemicolon,
     ExtensionStart,
     ExtensionName,
-    AfterName,
-    ValueStart,
-    Value,
-    Quoted,
+    AfterExtensionName,
+    ExtensionValueStart,
+    ExtensionValue,
+    QuotedExtensionValue,
     QuotedPair,
-    AfterQuoted,
+    AfterQuotedValue,
     SizeLf,
     Data,
     DataCr,
     DataLf,
-    FieldStart,
-    FieldName,
-    FieldValue,
-    FieldLf,
+    TrailerStart,
+    TrailerName,
+    TrailerValue,
+    TrailerLf,
     EndLf,
     Done,
 }
@@ -63,7 +63,7 @@ impl ChunkScanner {
     /// Creates a scanner for a response body. Some servers pad chunk sizes with spaces to a fixed width.
     pub(super) fn for_response() -> Self {
         Self {
-            allows_padding: true,
+            allows_space_after_size: true,
             ..Self::default()
         }
     }
@@ -75,10 +75,10 @@ impl ChunkScanner {
 
     /// The part of the body that the next byte belongs to.
     pub(super) fn part(&self) -> ChunkPart {
-        use State::{Data, Done, EndLf, FieldLf, FieldName, FieldStart, FieldValue};
+        use State::{Data, Done, EndLf, TrailerLf, TrailerName, TrailerStart, TrailerValue};
         match self.state {
             Data => ChunkPart::Data,
-            FieldStart | FieldName | FieldValue | FieldLf | EndLf | Done => ChunkPart::Trailers,
+            TrailerStart | TrailerName | TrailerValue | TrailerLf | EndLf | Done => ChunkPart::Trailers,
             _ => ChunkPart::Framing,
         }
     }
@@ -112,7 +112,7 @@ impl ChunkScanner {
             if self.is_done() || self.part() != part {
                 return (at, Ok(()));
             }
-            match self.step(self.state, byte, limits) {
+            match self.scan_byte(self.state, byte, limits) {
                 Ok(next) => self.state = next,
                 Err(violation) => return (at, Err(violation)),
             }
@@ -120,21 +120,23 @@ impl ChunkScanner {
         (bytes.len(), Ok(()))
     }
 
-    fn step(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
+    fn scan_byte(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
         use State::{
-            AfterName, AfterQuoted, BeforeSemicolon, Data, DataCr, DataLf, Done, EndLf, ExtensionName,
-            ExtensionStart, FieldLf, FieldName, FieldStart, FieldValue, Quoted, QuotedPair, Size, SizeLf,
-            Value, ValueStart,
+            AfterExtensionName, AfterQuotedValue, BeforeSemicolon, Data, DataCr, DataLf, Done, EndLf,
+            ExtensionName, ExtensionStart, ExtensionValue, ExtensionValueStart, QuotedExtensionValue,
+            QuotedPair, Size, SizeLf, TrailerLf, TrailerName, TrailerStart, TrailerValue,
         };
         match state {
             Size => self.scan_size_byte(byte, limits),
-            SizeLf if byte == b'\n' => Ok(self.after_size_line()),
+            SizeLf if byte == b'\n' => Ok(self.state_after_size_line()),
             DataCr if byte == b'\r' => Ok(DataLf),
             DataLf if byte == b'\n' => Ok(Size),
             SizeLf | Data | DataCr | DataLf | Done => Err(Violation::Chunk),
-            BeforeSemicolon | ExtensionStart | ExtensionName | AfterName | ValueStart | Value | Quoted
-            | QuotedPair | AfterQuoted => self.scan_extension_byte(state, byte),
-            FieldStart | FieldName | FieldValue | FieldLf | EndLf => {
+            BeforeSemicolon | ExtensionStart | ExtensionName | AfterExtensionName | ExtensionValueStart
+            | ExtensionValue | QuotedExtensionValue | QuotedPair | AfterQuotedValue => {
+                self.scan_extension_byte(state, byte)
+            }
+            TrailerStart | TrailerName | TrailerValue | TrailerLf | EndLf => {
                 self.scan_trailer_byte(state, byte, limits)
             }
         }
@@ -142,8 +144,8 @@ impl ChunkScanner {
 
     fn scan_size_byte(&mut self, byte: u8, limits: &Limits) -> Result<State, Violation> {
         if let Some(digit) = char::from(byte).to_digit(16) {
-            self.size_digits += 1;
-            if self.size_digits > SIZE_DIGITS_MAX {
+            self.size_digit_count += 1;
+            if self.size_digit_count > SIZE_DIGITS_MAX {
                 return Err(Violation::Chunk);
             }
             self.chunk_size = self.chunk_size << 4 | u64::from(digit);
@@ -155,21 +157,21 @@ impl ChunkScanner {
             b' ' | b'\t' => State::BeforeSemicolon,
             _ => return Err(Violation::Chunk),
         };
-        if self.size_digits == 0 {
+        if self.size_digit_count == 0 {
             return Err(Violation::Chunk);
         }
-        self.size_digits = 0;
-        let total = self.total_bytes.checked_add(self.chunk_size);
-        self.total_bytes = total.ok_or(Violation::Chunk)?;
-        if self.total_bytes > limits.body_bytes_max {
+        self.size_digit_count = 0;
+        let total = self.total_chunk_bytes.checked_add(self.chunk_size);
+        self.total_chunk_bytes = total.ok_or(Violation::Chunk)?;
+        if self.total_chunk_bytes > limits.body_bytes_max {
             return Err(Violation::BodyTooLarge);
         }
         Ok(next)
     }
 
-    fn after_size_line(&self) -> State {
+    fn state_after_size_line(&self) -> State {
         if self.chunk_size == 0 {
-            State::FieldStart
+            State::TrailerStart
         } else {
             State::Data
         }
@@ -178,10 +180,10 @@ impl ChunkScanner {
     /// Validates one byte of the chunk extensions: `*( BWS ";" BWS name [ BWS "=" BWS ( token / quoted-string ) ] )`.
     fn scan_extension_byte(&mut self, state: State, byte: u8) -> Result<State, Violation> {
         use State::{
-            AfterName, AfterQuoted, BeforeSemicolon, ExtensionName, ExtensionStart, Quoted, QuotedPair,
-            SizeLf, Value, ValueStart,
+            AfterExtensionName, AfterQuotedValue, BeforeSemicolon, ExtensionName, ExtensionStart,
+            ExtensionValue, ExtensionValueStart, QuotedExtensionValue, QuotedPair, SizeLf,
         };
-        let is_padding = self.allows_padding && state == BeforeSemicolon && byte != b';';
+        let is_padding = self.allows_space_after_size && state == BeforeSemicolon && byte != b';';
         self.extension_bytes += usize::from(!is_padding);
         if self.extension_bytes > EXTENSION_BYTES_MAX {
             return Err(Violation::ChunkExtension);
@@ -189,20 +191,23 @@ impl ChunkScanner {
         let is_token = IS_TOKEN[usize::from(byte)];
         match (state, byte) {
             (BeforeSemicolon, b' ' | b'\t') => Ok(BeforeSemicolon),
-            (BeforeSemicolon, b'\r') if self.allows_padding => Ok(SizeLf),
+            (BeforeSemicolon, b'\r') if self.allows_space_after_size => Ok(SizeLf),
             (ExtensionStart, b' ' | b'\t') => Ok(ExtensionStart),
-            (ValueStart, b' ' | b'\t') => Ok(ValueStart),
-            (ExtensionName | AfterName, b' ' | b'\t') => Ok(AfterName),
-            (Value | AfterQuoted, b' ' | b'\t') => Ok(BeforeSemicolon),
-            (ExtensionName | AfterName, b'=') => Ok(ValueStart),
-            (BeforeSemicolon | ExtensionName | AfterName | Value | AfterQuoted, b';') => Ok(ExtensionStart),
-            (ExtensionName | Value | AfterQuoted, b'\r') => Ok(SizeLf),
+            (ExtensionValueStart, b' ' | b'\t') => Ok(ExtensionValueStart),
+            (ExtensionName | AfterExtensionName, b' ' | b'\t') => Ok(AfterExtensionName),
+            (ExtensionValue | AfterQuotedValue, b' ' | b'\t') => Ok(BeforeSemicolon),
+            (ExtensionName | AfterExtensionName, b'=') => Ok(ExtensionValueStart),
+            (
+                BeforeSemicolon | ExtensionName | AfterExtensionName | ExtensionValue | AfterQuotedValue,
+                b';',
+            ) => Ok(ExtensionStart),
+            (ExtensionName | ExtensionValue | AfterQuotedValue, b'\r') => Ok(SizeLf),
             (ExtensionStart | ExtensionName, _) if is_token => Ok(ExtensionName),
-            (ValueStart, b'"') => Ok(Quoted),
-            (ValueStart | Value, _) if is_token => Ok(Value),
-            (Quoted, b'"') => Ok(AfterQuoted),
-            (Quoted, b'\\') => Ok(QuotedPair),
-            (Quoted | QuotedPair, b'\t' | b' '..=b'~' | 0x80..) => Ok(Quoted),
+            (ExtensionValueStart, b'"') => Ok(QuotedExtensionValue),
+            (ExtensionValueStart | ExtensionValue, _) if is_token => Ok(ExtensionValue),
+            (QuotedExtensionValue, b'"') => Ok(AfterQuotedValue),
+            (QuotedExtensionValue, b'\\') => Ok(QuotedPair),
+            (QuotedExtensionValue | QuotedPair, b'\t' | b' '..=b'~' | 0x80..) => Ok(QuotedExtensionValue),
             // Whitespace after a size with no extension is reported as an invalid size.
             (BeforeSemicolon, _) => Err(Violation::Chunk),
             _ => Err(Violation::ChunkExtension),
@@ -210,25 +215,25 @@ impl ChunkScanner {
     }
 
     fn scan_trailer_byte(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
-        use State::{Done, EndLf, FieldLf, FieldName, FieldStart, FieldValue};
+        use State::{Done, EndLf, TrailerLf, TrailerName, TrailerStart, TrailerValue};
         self.trailer_bytes += 1;
         if self.trailer_bytes > limits.head_bytes_max {
             return Err(Violation::Trailer);
         }
         let is_token = IS_TOKEN[usize::from(byte)];
         match (state, byte) {
-            (FieldStart, b'\r') => Ok(EndLf),
+            (TrailerStart, b'\r') => Ok(EndLf),
             (EndLf, b'\n') => Ok(Done),
-            (FieldStart, _) if is_token => {
-                self.trailer_fields += 1;
-                let is_allowed = self.trailer_fields <= limits.fields_max;
-                is_allowed.then_some(FieldName).ok_or(Violation::Trailer)
+            (TrailerStart, _) if is_token => {
+                self.trailer_field_count += 1;
+                let is_allowed = self.trailer_field_count <= limits.fields_max;
+                is_allowed.then_some(TrailerName).ok_or(Violation::Trailer)
             }
-            (FieldName, b':') => Ok(FieldValue),
-            (FieldName, _) if is_token => Ok(FieldName),
-            (FieldValue, b'\r') => Ok(FieldLf),
-            (FieldValue, b'\t' | b' '..=b'~' | 0x80..) => Ok(FieldValue),
-            (FieldLf, b'\n') => Ok(FieldStart),
+            (TrailerName, b':') => Ok(TrailerValue),
+            (TrailerName, _) if is_token => Ok(TrailerName),
+            (TrailerValue, b'\r') => Ok(TrailerLf),
+            (TrailerValue, b'\t' | b' '..=b'~' | 0x80..) => Ok(TrailerValue),
+            (TrailerLf, b'\n') => Ok(TrailerStart),
             _ => Err(Violation::Trailer),
         }
     }
@@ -238,7 +243,7 @@ impl ChunkScanner {
 mod tests {
     use super::*;
 
-    fn limits() -> Limits {
+    fn test_limits() -> Limits {
         Limits {
             request_line_bytes_max: 100,
             head_bytes_max: 100,
@@ -257,7 +262,7 @@ mod tests {
             let mut scanner = ChunkScanner::default();
             let more = format!("{valid}GET");
             assert_eq!(
-                scanner.scan(more.as_bytes(), &limits()),
+                scanner.scan(more.as_bytes(), &test_limits()),
                 (valid.len(), Ok(())),
                 "{valid:?}"
             );
@@ -299,7 +304,7 @@ mod tests {
             ("0\r\na:\r\nb:\r\n", "c:\r\n", Violation::Trailer),
         ] {
             let mut scanner = ChunkScanner::default();
-            let (at, result) = scanner.scan(format!("{good}{bad}").as_bytes(), &limits());
+            let (at, result) = scanner.scan(format!("{good}{bad}").as_bytes(), &test_limits());
             assert_eq!((at, result), (good.len(), Err(expected)), "{good:?} {bad:?}");
         }
     }
@@ -309,7 +314,7 @@ mod tests {
         let body = ["2  \r\nok\r\n".repeat(EXTENSION_BYTES_MAX), "0  \r\n\r\n".into()].concat();
         let limits = Limits {
             body_bytes_max: u64::MAX,
-            ..limits()
+            ..test_limits()
         };
         let scan = |mut scanner: ChunkScanner| scanner.scan(body.as_bytes(), &limits);
         assert_eq!(scan(ChunkScanner::for_response()), (body.len(), Ok(())));
@@ -321,7 +326,7 @@ mod tests {
         let mut scanner = ChunkScanner::default();
         let limits = Limits {
             body_bytes_max: u64::MAX,
-            ..limits()
+            ..test_limits()
         };
         let chunk = format!("1;{}\r\nx\r\n", "e".repeat(1000));
         let results: Vec<_> = (0..5)

@@ -41,7 +41,7 @@ impl Decoder {
     /// A trailer is too large for a `HeaderMap`.
     pub fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
         let next = self.next_frame(unread);
-        self.take_end(unread);
+        self.consume_body_end(unread);
         next
     }
 
@@ -87,10 +87,10 @@ impl Decoder {
     }
 
     /// Consumes the end of the body if it directly follows the data, so that the caller can forward both together.
-    fn take_end(&mut self, unread: &mut BytesMut) {
-        const END: &[u8] = b"\r\n0\r\n\r\n";
-        if *self == Self::ChunkEnd && unread.starts_with(END) {
-            unread.advance(END.len());
+    fn consume_body_end(&mut self, unread: &mut BytesMut) {
+        const CHUNKED_BODY_END: &[u8] = b"\r\n0\r\n\r\n";
+        if *self == Self::ChunkEnd && unread.starts_with(CHUNKED_BODY_END) {
+            unread.advance(CHUNKED_BODY_END.len());
             *self = Self::Over;
         }
     }
@@ -111,10 +111,10 @@ mod tests {
 
     use super::*;
 
-    const CHUNKED: &[u8] = b"3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
+    const SAMPLE_CHUNKED_BODY: &[u8] = b"3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
 
     /// Decodes `text` in pieces of `piece_bytes`. Returns the data, the number of trailers and the bytes after the body.
-    fn read(text: &[u8], piece_bytes: usize) -> (String, usize, Vec<u8>) {
+    fn decode_in_pieces(text: &[u8], piece_bytes: usize) -> (String, usize, Vec<u8>) {
         let (mut decoder, mut unread) = (Decoder::Size, BytesMut::new());
         let (mut data, mut trailers) = (Vec::new(), 0);
         for piece in text.chunks(piece_bytes) {
@@ -134,8 +134,8 @@ mod tests {
         #[test]
         fn chunks_are_the_same_however_they_come(piece_bytes in 1_usize..60) {
             for (end, trailers) in [("\r\n", 0), ("X-Sum: 1\r\nx-more:2\r\n\r\n", 2)] {
-                let text = [CHUNKED, end.as_bytes()].concat();
-                let (data, count, left) = read(&text, piece_bytes);
+                let text = [SAMPLE_CHUNKED_BODY, end.as_bytes()].concat();
+                let (data, count, left) = decode_in_pieces(&text, piece_bytes);
                 prop_assert_eq!((&*data, count, left.len()), ("abcdefghijklmno", trailers, 0));
             }
         }

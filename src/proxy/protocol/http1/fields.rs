@@ -43,7 +43,7 @@ pub(super) const IS_TOKEN: [bool; 256] = {
 };
 
 /// The maximum digits in a `Content-Length`, so that it always fits a `u64`.
-const LENGTH_DIGITS_MAX: usize = 18;
+const CONTENT_LENGTH_DIGITS_MAX: usize = 18;
 
 /// Validates the header lines of a message one at a time, and collects those that determine its framing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,14 +51,14 @@ pub(crate) struct FieldScanner {
     is_response: bool,
     field_count: usize,
     length: Option<u64>,
-    has_coding: bool,
+    has_transfer_coding: bool,
     /// The number of `chunked` codings seen. Only zero, one and more than one are distinguished.
     chunked_count: u8,
-    ends_chunked: bool,
-    has_other_coding: bool,
+    is_last_coding_chunked: bool,
+    has_non_chunked_coding: bool,
     has_upgrade: bool,
     /// Whether the last line was `Content-Length` or `Transfer-Encoding`.
-    last_is_framing: bool,
+    is_last_field_framing: bool,
 }
 
 impl FieldScanner {
@@ -80,15 +80,15 @@ impl FieldScanner {
         if self.field_count > fields_max {
             return Err(Violation::TooManyFields);
         }
-        self.last_is_framing = false;
+        self.is_last_field_framing = false;
         match name.len() {
             7 if name.eq_ignore_ascii_case(b"upgrade") => self.has_upgrade = true,
             14 if name.eq_ignore_ascii_case(b"content-length") => {
-                self.last_is_framing = true;
+                self.is_last_field_framing = true;
                 self.length(value)?;
             }
             17 if name.eq_ignore_ascii_case(b"transfer-encoding") => {
-                self.last_is_framing = true;
+                self.is_last_field_framing = true;
                 self.record_codings(value);
             }
             _ => {}
@@ -99,10 +99,10 @@ impl FieldScanner {
     /// Validates a line that continues the previous header (RFC 9112 §5.2), as some servers send for policies. Framing headers
     /// must not be folded.
     fn check_folded(&self, line: &[u8]) -> Result<(), Violation> {
-        if self.last_is_framing {
+        if self.is_last_field_framing {
             return Err(Violation::Folded);
         }
-        if has_control(line) {
+        if has_control_byte(line) {
             return Err(Violation::FieldValue);
         }
         Ok(())
@@ -115,11 +115,13 @@ impl FieldScanner {
 
     /// Returns the framing of the body, or an error if the headers are ambiguous or unsupported.
     pub(crate) fn framing(&self, is_http10: bool) -> Result<Framing, Violation> {
-        match (self.has_coding, self.length) {
+        match (self.has_transfer_coding, self.length) {
             (true, Some(_)) => Err(Violation::LengthAndCoding),
             (true, None) if is_http10 => Err(Violation::CodingInOldVersion),
-            (true, None) if !self.ends_chunked || self.chunked_count > 1 => Err(Violation::CodingOrder),
-            (true, None) if self.has_other_coding => Err(Violation::Coding),
+            (true, None) if !self.is_last_coding_chunked || self.chunked_count > 1 => {
+                Err(Violation::CodingOrder)
+            }
+            (true, None) if self.has_non_chunked_coding => Err(Violation::Coding),
             (true, None) => Ok(Framing::Chunked),
             (false, Some(length)) => Ok(Framing::Length(length)),
             (false, None) => Ok(Framing::None),
@@ -130,14 +132,14 @@ impl FieldScanner {
     /// may not, because the next server could read it differently.
     fn length(&mut self, value: &[u8]) -> Result<(), Violation> {
         if !self.is_response {
-            let length = parse_length(value)?;
+            let length = parse_content_length(value)?;
             return match self.length.replace(length) {
                 None => Ok(()),
                 Some(_) => Err(Violation::SeveralLengths),
             };
         }
         for member in value.split(|&b| b == b',') {
-            let length = parse_length(member.trim_ascii())?;
+            let length = parse_content_length(member.trim_ascii())?;
             if self.length.replace(length).is_some_and(|known| known != length) {
                 return Err(Violation::SeveralLengths);
             }
@@ -146,18 +148,19 @@ impl FieldScanner {
     }
 
     fn record_codings(&mut self, value: &[u8]) {
-        self.has_coding = true;
+        self.has_transfer_coding = true;
         for coding in value.split(|&b| b == b',') {
             let is_chunked = coding.trim_ascii().eq_ignore_ascii_case(b"chunked");
             self.chunked_count = self.chunked_count.saturating_add(u8::from(is_chunked));
-            self.has_other_coding |= !is_chunked;
-            self.ends_chunked = is_chunked;
+            self.has_non_chunked_coding |= !is_chunked;
+            self.is_last_coding_chunked = is_chunked;
         }
     }
 }
 
-fn parse_length(value: &[u8]) -> Result<u64, Violation> {
-    let is_number = (1..=LENGTH_DIGITS_MAX).contains(&value.len()) && value.iter().all(u8::is_ascii_digit);
+fn parse_content_length(value: &[u8]) -> Result<u64, Violation> {
+    let is_number =
+        (1..=CONTENT_LENGTH_DIGITS_MAX).contains(&value.len()) && value.iter().all(u8::is_ascii_digit);
     if !is_number {
         return Err(Violation::Length);
     }
@@ -183,7 +186,7 @@ fn split_field(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violati
         _ => return Err(Violation::FieldName),
     }
     let value = rest.get(1..).unwrap_or_default();
-    if has_control(value) {
+    if has_control_byte(value) {
         return Err(Violation::FieldValue);
     }
     Ok((name, value.trim_ascii()))
@@ -191,7 +194,7 @@ fn split_field(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violati
 
 /// Returns whether `value` has a control character other than the tab (RFC 9110 §5.5). Most values are too short for the
 /// compiler's auto-vectorization, so this tests blocks of eight bytes, of which the last may overlap.
-fn has_control(value: &[u8]) -> bool {
+fn has_control_byte(value: &[u8]) -> bool {
     let is_control = |&b: &u8| ((b < b' ') & (b != b'\t')) | (b == 0x7f);
     let any_control = |bytes: &[u8; 8]| bytes.iter().fold(false, |found, b| found | is_control(b));
     match value.last_chunk() {
@@ -211,7 +214,7 @@ mod tests {
                 let mut value = vec![b'a'; length];
                 value[at] = byte;
                 assert_eq!(
-                    has_control(&value),
+                    has_control_byte(&value),
                     byte.is_ascii_control() && byte != b'\t',
                     "{value:?}"
                 );

@@ -10,7 +10,7 @@ use super::target;
 use super::violation::Violation;
 
 /// The maximum empty lines before a request. RFC 9112 §2.2 asks for at least one to be tolerated.
-const EMPTY_LINES_MAX: u8 = 2;
+const LEADING_EMPTY_LINES_MAX: u8 = 2;
 /// The initial capacity for header positions, which most messages do not exceed.
 const TYPICAL_FIELD_COUNT: usize = 32;
 
@@ -43,18 +43,18 @@ pub(super) struct StartLine {
     pub(super) is_http10: bool,
     /// A response's status; 0 for a request.
     pub(super) status: u16,
-    /// Whether the request target must be percent-encoded with [`target::encoded`] to be valid.
-    pub(super) needs_encoding: bool,
+    /// Whether the request target must be percent-encoded with [`target::percent_encode_target`] to be valid.
+    pub(super) needs_percent_encoding: bool,
 }
 
 /// Validates consecutive heads whose bytes arrive in pieces; each line is validated once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HeadScanner {
     kind: MessageKind,
-    encodes_targets: bool,
+    percent_encodes_targets: bool,
     progress: ScanProgress,
     /// The positions of the headers in the current head, or in the last one until the next begins.
-    spans: Vec<FieldSpan>,
+    field_spans: Vec<FieldSpan>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,7 +63,7 @@ struct ScanProgress {
     line_start: usize,
     /// The offset up to which the input has been searched for a line end.
     searched_to: usize,
-    empty_lines: u8,
+    empty_line_count: u8,
     start_line: Option<StartLine>,
     fields: FieldScanner,
 }
@@ -84,15 +84,15 @@ impl HeadScanner {
     fn new(kind: MessageKind) -> Self {
         Self {
             kind,
-            encodes_targets: false,
+            percent_encodes_targets: false,
             progress: ScanProgress::default(),
-            spans: Vec::new(),
+            field_spans: Vec::new(),
         }
     }
 
     /// Also accepts targets that are valid once they are percent-encoded as a browser would.
     pub(super) fn with_target_encoding(mut self) -> Self {
-        self.encodes_targets = true;
+        self.percent_encodes_targets = true;
         self
     }
 
@@ -100,23 +100,23 @@ impl HeadScanner {
     ///
     /// # Errors
     /// The head is invalid or exceeds `limits`. It stays in `unread`.
-    pub(crate) fn take(
+    pub(crate) fn take_head(
         &mut self,
         unread: &mut BytesMut,
         limits: &Limits,
     ) -> Result<Option<ParsedHead<'_>>, Violation> {
         let head = self.scan(unread, limits)?;
-        Ok(head.map(|head| ParsedHead::new(head, unread, &self.spans)))
+        Ok(head.map(|head| ParsedHead::new(head, unread, &self.field_spans)))
     }
 
     /// Releases the storage for the header positions of the last head. Call it only before the next head begins.
-    pub(crate) fn release(&mut self) {
-        PLACES.set(std::mem::take(&mut self.spans));
+    pub(crate) fn free_field_spans(&mut self) {
+        PLACES.set(std::mem::take(&mut self.field_spans));
     }
 
     /// Returns the header positions of the head that [`Self::scan`] has just returned.
     pub(super) fn into_spans(self) -> Vec<FieldSpan> {
-        self.spans
+        self.field_spans
     }
 
     /// Continues scanning `bytes`, which start at the beginning of the head and may only grow between calls. Returns `None`
@@ -158,8 +158,8 @@ impl HeadScanner {
 
     fn scan_start_line(&mut self, at: usize, line: &[u8], limits: &Limits) -> Result<(), Violation> {
         if line.is_empty() && self.kind == MessageKind::Request {
-            self.progress.empty_lines += 1;
-            let is_allowed = self.progress.empty_lines <= EMPTY_LINES_MAX;
+            self.progress.empty_line_count += 1;
+            let is_allowed = self.progress.empty_line_count <= LEADING_EMPTY_LINES_MAX;
             return is_allowed.then_some(()).ok_or(Violation::RequestLine);
         }
         let (start, fields) = match self.kind {
@@ -169,19 +169,19 @@ impl HeadScanner {
         };
         let span = (at, at + line.len());
         (self.progress.start_line, self.progress.fields) = (Some(StartLine { span, ..start }), fields);
-        if self.spans.capacity() == 0 {
-            self.spans = PLACES.take();
+        if self.field_spans.capacity() == 0 {
+            self.field_spans = PLACES.take();
         }
-        self.spans.clear();
-        self.spans.reserve(TYPICAL_FIELD_COUNT);
+        self.field_spans.clear();
+        self.field_spans.reserve(TYPICAL_FIELD_COUNT);
         Ok(())
     }
 
     fn scan_field_line(&mut self, at: usize, line: &[u8], limits: &Limits) -> Result<(), Violation> {
         let end = at + line.len();
         match self.progress.fields.scan_line(line, limits.fields_max)? {
-            Some(name_bytes) => self.spans.push(FieldSpan::new(at, at + name_bytes, end)),
-            None => self.spans.last_mut().ok_or(Violation::Folded)?.fold(end),
+            Some(name_bytes) => self.field_spans.push(FieldSpan::new(at, at + name_bytes, end)),
+            None => self.field_spans.last_mut().ok_or(Violation::Folded)?.fold(end),
         }
         Ok(())
     }
@@ -227,20 +227,20 @@ impl HeadScanner {
         if method == b"CONNECT" {
             return Err(Violation::Connect);
         }
-        let checked = target::check(method, target);
-        let needs_encoding = self.encodes_targets && checked == Err(Violation::Target);
+        let checked = target::validate_target(method, target);
+        let needs_encoding = self.percent_encodes_targets && checked == Err(Violation::Target);
         if needs_encoding {
-            let encoded = target::encoded(target).ok_or(Violation::Target)?;
+            let encoded = target::percent_encode_target(target).ok_or(Violation::Target)?;
             if line.len() - target.len() + encoded.len() > limits.request_line_bytes_max {
                 return Err(Violation::TargetTooLong);
             }
-            target::check(method, &encoded)?;
+            target::validate_target(method, &encoded)?;
         } else {
             checked?;
         }
         Ok(StartLine {
             is_http10,
-            needs_encoding,
+            needs_percent_encoding: needs_encoding,
             ..StartLine::default()
         })
     }

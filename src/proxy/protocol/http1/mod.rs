@@ -38,7 +38,7 @@ pub(crate) use encoder::Encoder;
 pub(crate) use head::HeadScanner;
 pub use limits::Limits;
 pub use parsed_head::{FieldSpan, FieldSpans, ParsedHead};
-pub(crate) use parsed_head::{FieldTarget, has_no_content, write_field};
+pub(crate) use parsed_head::{HeaderDestination, has_no_content, write_field};
 pub(crate) use request::RequestReader;
 pub use scanner::{RequestScanner, ResponseScanner, ScanResult, StopReason};
 pub(crate) use target::authority_is_valid;

@@ -25,7 +25,7 @@ known_names! {
 }
 
 /// Returns `None` if `name` is not a token or is too long.
-pub(super) fn parse(name: &[u8]) -> Option<HeaderName> {
+pub(super) fn parse_header_name(name: &[u8]) -> Option<HeaderName> {
     let may_be_known = name
         .first()
         .is_some_and(|first| matches!(first | 0x20, b'p' | b's' | b't' | b'x'));
@@ -43,7 +43,7 @@ mod tests {
             for (at, byte) in (0..name.len()).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
                 let mut name = name.as_bytes().to_vec();
                 name[at] = byte;
-                assert_eq!(parse(&name), HeaderName::from_bytes(&name).ok());
+                assert_eq!(parse_header_name(&name), HeaderName::from_bytes(&name).ok());
             }
         }
     }

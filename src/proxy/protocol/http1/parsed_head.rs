@@ -42,9 +42,9 @@ impl FieldSpan {
 }
 
 /// The destination of a parsed header: the serialized lines, the header map, or neither.
-pub(crate) enum FieldTarget {
-    Line,
-    Map,
+pub(crate) enum HeaderDestination {
+    SerializedLines,
+    HeaderMap,
     Discard,
 }
 
@@ -77,7 +77,7 @@ impl<'p> ParsedHead<'p> {
     }
 
     /// Returns the length of the head in bytes.
-    pub(crate) fn size(&self) -> usize {
+    pub(crate) fn size_bytes(&self) -> usize {
         self.text.len()
     }
 
@@ -91,8 +91,8 @@ impl<'p> ParsedHead<'p> {
     }
 
     /// Whether the request target must be percent-encoded before use.
-    pub(super) fn needs_encoding(&self) -> bool {
-        self.head.start_line.needs_encoding
+    pub(super) fn needs_percent_encoding(&self) -> bool {
+        self.head.start_line.needs_percent_encoding
     }
 
     /// The status of a response.
@@ -146,23 +146,23 @@ impl<'p> ParsedHead<'p> {
 
     /// Distributes the headers to `map` and `lines`, as `classify` decides from each lowercase name and value. Stops and
     /// returns false at a header that is folded or for which `classify` returns `None`.
-    pub(crate) fn partition(
+    pub(crate) fn partition_headers(
         &self,
         map: &mut HeaderMap,
         lines: &mut Vec<u8>,
-        classify: impl Fn(&[u8], &[u8]) -> Option<FieldTarget>,
+        classify: impl Fn(&[u8], &[u8]) -> Option<HeaderDestination>,
     ) -> Result<bool, Violation> {
         for span in self.spans {
             let (start, value) = (lines.len(), self.value(span));
-            lines.extend(self.name(span).iter().map(u8::to_ascii_lowercase));
+            lines.extend(self.field_name(span).iter().map(u8::to_ascii_lowercase));
             let name = lines.get(start..).unwrap_or_default();
             match classify(name, value).filter(|_| !span.is_folded) {
-                Some(FieldTarget::Line) => write_value(value, lines),
-                Some(FieldTarget::Map) => {
+                Some(HeaderDestination::SerializedLines) => write_value(value, lines),
+                Some(HeaderDestination::HeaderMap) => {
                     lines.truncate(start);
                     self.append(span, map)?;
                 }
-                Some(FieldTarget::Discard) => lines.truncate(start),
+                Some(HeaderDestination::Discard) => lines.truncate(start),
                 None => return Ok(false),
             }
         }
@@ -172,7 +172,7 @@ impl<'p> ParsedHead<'p> {
     /// Appends one header to `map`, joining folded lines (RFC 9112 §5.2).
     #[expect(unsafe_code, reason = "the scanner has validated each byte")]
     fn append(&self, span: &FieldSpan, map: &mut HeaderMap) -> Result<(), Violation> {
-        let name = names::parse(self.name(span)).ok_or(Violation::FieldName)?;
+        let name = names::parse_header_name(self.field_name(span)).ok_or(Violation::FieldName)?;
         let value = if span.is_folded {
             let lines = self.value(span).split(|&b| b == b'\n').map(<[u8]>::trim_ascii);
             let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
@@ -186,7 +186,7 @@ impl<'p> ParsedHead<'p> {
         Ok(())
     }
 
-    fn name(&self, span: &FieldSpan) -> &[u8] {
+    fn field_name(&self, span: &FieldSpan) -> &[u8] {
         self.text.get(span.start..span.name_end).unwrap_or_default()
     }
 

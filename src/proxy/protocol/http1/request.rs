@@ -13,7 +13,7 @@ use super::violation::Violation;
 /// Spare capacity for the headers that Weir adds to a request, so that its map need not grow.
 const EXTRA_HEADER_CAPACITY: usize = 6;
 /// The length of ` HTTP/1.1`, which follows the target in a request line.
-const VERSION_BYTES: usize = 9;
+const VERSION_SUFFIX_BYTES: usize = 9;
 
 /// Limits on the parts of an invalid request that are copied for the log.
 const LOGGED_TARGET_BYTES_MAX: usize = 1024;
@@ -48,21 +48,24 @@ impl RequestReader {
     /// # Errors
     /// The head is invalid, or the part of the body that arrived with it. `request` then describes it for the response and the
     /// log, and must not be forwarded. No further request can be read.
-    pub(crate) fn read<B>(
+    pub(crate) fn read_head<B>(
         &mut self,
         unread: &mut BytesMut,
         request: &mut Request<B>,
     ) -> Result<Option<BodyReader>, Violation> {
-        let taken = self.scanner.take(unread, &self.limits);
+        let taken = self.scanner.take_head(unread, &self.limits);
         let Some(head) = taken.inspect_err(|_| salvage_invalid_head(unread, request))? else {
             return Ok(None);
         };
         let line = head.start_line();
-        let (line, _) = line.split_at(line.len().saturating_sub(VERSION_BYTES));
+        let (line, _) = line.split_at(line.len().saturating_sub(VERSION_SUFFIX_BYTES));
         let mut words = line.splitn(2, |&byte| byte == b' ');
         let (method, target) = words.next().zip(words.next()).ok_or(Violation::RequestLine)?;
         *request.method_mut() = Method::from_bytes(method).map_err(|_| Violation::RequestLine)?;
-        let encoded = head.needs_encoding().then(|| target::encoded(target)).flatten();
+        let encoded = head
+            .needs_percent_encoding()
+            .then(|| target::percent_encode_target(target))
+            .flatten();
         let target = encoded.map_or_else(|| head.slice_ref(target), Bytes::from);
         *request.uri_mut() = Uri::from_maybe_shared(target).map_err(|_| Violation::TargetTooLong)?;
         if head.is_http10() {
@@ -70,7 +73,7 @@ impl RequestReader {
         }
         head.fill(request.headers_mut(), EXTRA_HEADER_CAPACITY)?;
         let mut body = head.request_body(&self.limits);
-        self.scanner.release();
+        self.scanner.free_field_spans();
         body.ends_within(unread)?;
         Ok(Some(body))
     }
@@ -126,13 +129,13 @@ mod tests {
     };
 
     /// Summarizes the requests in `text`, which arrives in pieces of `size` bytes.
-    fn read(text: &str, size: usize) -> Vec<String> {
+    fn summarize_requests(text: &str, size: usize) -> Vec<String> {
         let (mut reader, mut unread, mut found) = (RequestReader::new(LIMITS), BytesMut::new(), Vec::new());
         for piece in text.as_bytes().chunks(size) {
             unread.extend_from_slice(piece);
             loop {
                 let mut request = Request::new(());
-                let Some(outcome) = reader.read(&mut unread, &mut request).transpose() else {
+                let Some(outcome) = reader.read_head(&mut unread, &mut request).transpose() else {
                     break;
                 };
                 let (method, uri, headers) = (request.method(), request.uri(), request.headers());
@@ -156,7 +159,7 @@ mod tests {
                 r#"GET /%7Ba%7D?%22 {"a": "1", "b": "2"}"#,
                 r#"PUT /b?{ {"c": ""}"#,
             ];
-            assert_eq!(read(text, size), expected, "{size}");
+            assert_eq!(summarize_requests(text, size), expected, "{size}");
         }
     }
 
@@ -165,9 +168,13 @@ mod tests {
         let head = "HEAD /a?b HTTP/1.1\r\nBad Name: x\r\nhost: a.test\r\nHost: b.test\r\nX-Forwarded-For: 192.0.2.1\r\n\
                     Content-Length: 5\r\nUser-Agent: curl\x01\r\n\r\nAccept: text/html\r\n";
         let expected = r#"SpaceBeforeColon: HEAD /a?b {"host": "a.test", "x-forwarded-for": "192.0.2.1"}"#;
-        assert_eq!(read(head, head.len()), [expected]);
+        assert_eq!(summarize_requests(head, head.len()), [expected]);
         for head in ["\r\n\r\n\r\n", "G@T a HTTP/1.1\r\nHost: a/b\r\n", "\x16\x03\x01"] {
-            assert_eq!(read(head, head.len()), ["RequestLine: GET / {}"], "{head:?}");
+            assert_eq!(
+                summarize_requests(head, head.len()),
+                ["RequestLine: GET / {}"],
+                "{head:?}"
+            );
         }
     }
 
@@ -175,6 +182,6 @@ mod tests {
     fn an_invalid_body_that_arrives_with_its_head_rejects_the_request() {
         let text = "POST /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\n";
         let expected = r#"Trailer: POST /a {"transfer-encoding": "chunked"}"#;
-        assert_eq!(read(text, text.len()), [expected]);
+        assert_eq!(summarize_requests(text, text.len()), [expected]);
     }
 }

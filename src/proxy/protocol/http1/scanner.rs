@@ -33,7 +33,7 @@ pub enum StopReason {
 pub struct RequestScanner {
     limits: Limits,
     state: RequestState,
-    heads: u32,
+    head_count: u32,
     /// Whether the current request asks to switch protocols.
     is_upgrade: bool,
 }
@@ -55,7 +55,7 @@ impl RequestScanner {
         Self {
             limits,
             state: RequestState::Head(HeadScanner::for_requests()),
-            heads: 0,
+            head_count: 0,
             is_upgrade: false,
         }
     }
@@ -83,7 +83,7 @@ impl RequestScanner {
                     }
                 },
                 RequestState::Length(left) => {
-                    pass += consume(left, rest.len());
+                    pass += consume_remaining_bytes(left, rest.len());
                     if *left == 0 {
                         self.end_body();
                         continue;
@@ -130,7 +130,7 @@ impl RequestScanner {
     /// Returns the number of request heads accepted so far.
     #[must_use]
     pub fn heads(&self) -> u32 {
-        self.heads
+        self.head_count
     }
 
     /// Returns whether the scanner is in the middle of a request body.
@@ -140,14 +140,14 @@ impl RequestScanner {
     }
 
     fn reject_request(&mut self, pass: usize, violation: Violation) -> ScanResult {
-        self.heads = self.heads.wrapping_sub(1);
+        self.head_count = self.head_count.wrapping_sub(1);
         self.state = RequestState::InvalidHead(violation);
         let stop = StopReason::Refused(violation);
         ScanResult { pass, stop }
     }
 
     fn begin_body(&mut self, head: ScannedHead) {
-        self.heads = self.heads.wrapping_add(1);
+        self.head_count = self.head_count.wrapping_add(1);
         self.is_upgrade = head.has_upgrade;
         match head.framing {
             Framing::None | Framing::Length(0) => self.end_body(),
@@ -171,7 +171,7 @@ pub struct ResponseScanner {
     limits: Limits,
     state: ResponseState,
     /// Whether the current response answers a HEAD request.
-    is_head: bool,
+    is_head_request: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -198,14 +198,14 @@ impl ResponseScanner {
         Self {
             limits,
             state: ResponseState::Idle,
-            is_head: false,
+            is_head_request: false,
         }
     }
 
-    /// Records that a request is being sent, so that a response is expected. `is_head` is set for a HEAD request.
+    /// Records that a request is being sent, so that a response is expected. `is_head_request` is set for a HEAD request.
     pub fn ask(&mut self, is_head: bool) {
         if self.state == ResponseState::Idle {
-            self.is_head = is_head;
+            self.is_head_request = is_head;
             self.state = ResponseState::Head(HeadScanner::for_responses());
         }
     }
@@ -228,7 +228,7 @@ impl ResponseScanner {
         loop {
             let rest = bytes.get(pass..).unwrap_or_default();
             let violation = match &mut self.state {
-                ResponseState::Idle if rest.is_empty() => return need_more(pass),
+                ResponseState::Idle if rest.is_empty() => return need_more_input(pass),
                 ResponseState::Idle => Violation::Unexpected,
                 ResponseState::Head(head) => match head.scan(rest, &self.limits) {
                     Ok(Some(head)) => {
@@ -236,13 +236,13 @@ impl ResponseScanner {
                         self.begin_body(head);
                         continue;
                     }
-                    Ok(None) => return need_more(pass),
+                    Ok(None) => return need_more_input(pass),
                     Err(violation) => violation,
                 },
                 ResponseState::Length(left) => {
-                    pass += consume(left, rest.len());
+                    pass += consume_remaining_bytes(left, rest.len());
                     if *left > 0 {
-                        return need_more(pass);
+                        return need_more_input(pass);
                     }
                     self.state = ResponseState::Idle;
                     continue;
@@ -256,10 +256,10 @@ impl ResponseScanner {
                             self.state = ResponseState::Idle;
                             continue;
                         }
-                        Ok(()) => return need_more(pass),
+                        Ok(()) => return need_more_input(pass),
                     }
                 }
-                ResponseState::UntilClose | ResponseState::Switched => return need_more(bytes.len()),
+                ResponseState::UntilClose | ResponseState::Switched => return need_more_input(bytes.len()),
                 ResponseState::Failed(violation) => *violation,
             };
             self.state = ResponseState::Failed(violation);
@@ -274,7 +274,7 @@ impl ResponseScanner {
             (101, _) => ResponseState::Switched,
             (..200, _) => ResponseState::Head(HeadScanner::for_responses()),
             (204 | 304, _) => ResponseState::Idle,
-            _ if self.is_head => ResponseState::Idle,
+            _ if self.is_head_request => ResponseState::Idle,
             (_, Framing::Chunked) => ResponseState::Chunked(ChunkScanner::for_response()),
             (_, Framing::Length(0)) => ResponseState::Idle,
             (_, Framing::Length(length)) => ResponseState::Length(length),
@@ -283,7 +283,7 @@ impl ResponseScanner {
     }
 }
 
-fn need_more(pass: usize) -> ScanResult {
+fn need_more_input(pass: usize) -> ScanResult {
     ScanResult {
         pass,
         stop: StopReason::More,
@@ -291,7 +291,7 @@ fn need_more(pass: usize) -> ScanResult {
 }
 
 /// Subtracts up to `available` bytes from `left`, and returns the amount subtracted.
-fn consume(left: &mut u64, available: usize) -> usize {
+fn consume_remaining_bytes(left: &mut u64, available: usize) -> usize {
     let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(available);
     *left -= taken as u64;
     taken

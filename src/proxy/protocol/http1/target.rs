@@ -12,7 +12,7 @@ const HOST_BYTES_MAX: usize = 255;
 
 /// Validates the target of a request other than CONNECT. Accepts the forms of [`check_relative`], and absolute `http` and
 /// `https` URLs.
-pub(crate) fn check(method: &[u8], target: &[u8]) -> Result<(), Violation> {
+pub(crate) fn validate_target(method: &[u8], target: &[u8]) -> Result<(), Violation> {
     match target.first() {
         Some(b'/' | b'*') => check_relative(method, target),
         _ => check_absolute(target),
@@ -30,7 +30,7 @@ pub(crate) fn check_relative(method: &[u8], target: &[u8]) -> Result<(), Violati
 
 /// Percent-encodes the characters of `target` that browsers encode but other clients send literally (WHATWG URL,
 /// "percent-encode sets"), so that routes, limits and upstreams see one spelling. Returns `None` if there are none.
-pub(crate) fn encoded(target: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn percent_encode_target(target: &[u8]) -> Option<Vec<u8>> {
     let end = memchr::memchr(b'?', target).unwrap_or(target.len());
     let (path, query) = target.split_at(end);
     if memchr::memchr3(b'{', b'}', b'`', path).is_none() && memchr::memchr3(b'"', b'<', b'>', query).is_none()
@@ -50,11 +50,11 @@ pub(crate) fn encoded(target: &[u8]) -> Option<Vec<u8>> {
     Some(encoded)
 }
 
-/// Applies [`encoded`] to the path and query of `uri`, unless the result is too long for a URI.
-pub(crate) fn encode(uri: &mut Uri) {
+/// Applies [`percent_encode_target`] to the path and query of `uri`, unless the result is too long for a URI.
+pub(crate) fn percent_encode_uri(uri: &mut Uri) {
     let encoded = uri
         .path_and_query()
-        .and_then(|target| encoded(target.as_str().as_bytes()));
+        .and_then(|target| percent_encode_target(target.as_str().as_bytes()));
     let Some(Ok(target)) = encoded.map(PathAndQuery::from_maybe_shared) else {
         return;
     };
@@ -84,7 +84,7 @@ pub(crate) fn authority_is_valid(authority: &[u8]) -> bool {
     (1..=HOST_BYTES_MAX).contains(&host.len()) && host.iter().all(is_host_byte) && port_is_valid(port)
 }
 
-fn all_in_class(bytes: &[u8], class: u8) -> bool {
+fn all_in_char_class(bytes: &[u8], class: u8) -> bool {
     bytes.iter().all(|&b| CHAR_CLASSES[usize::from(b)] & class != 0)
 }
 
@@ -117,8 +117,8 @@ fn check_absolute(target: &[u8]) -> Result<(), Violation> {
 fn check_path(target: &[u8]) -> Result<(), Violation> {
     let end = target.iter().position(|&b| b == b'?').unwrap_or(target.len());
     let (path, query) = target.split_at(end);
-    if all_in_class(path, ALLOWED_IN_PATH)
-        && all_in_class(query, ALLOWED_IN_QUERY)
+    if all_in_char_class(path, ALLOWED_IN_PATH)
+        && all_in_char_class(query, ALLOWED_IN_QUERY)
         && !has_overlong_utf8(path)
     {
         Ok(())
@@ -206,7 +206,8 @@ mod tests {
             ("/a\"<>|^[]%7b?%22|\\", None),
             ("/", None),
         ] {
-            let encoded = encoded(encode_set.as_bytes()).map(|target| String::from_utf8(target).unwrap());
+            let encoded =
+                percent_encode_target(encode_set.as_bytes()).map(|target| String::from_utf8(target).unwrap());
             assert_eq!(encoded.as_deref(), expected, "{encode_set}");
         }
     }
@@ -222,10 +223,10 @@ mod tests {
             "/%",
             "/%c0%",
         ] {
-            assert!(check(b"GET", valid.as_bytes()).is_ok(), "{valid}");
+            assert!(validate_target(b"GET", valid.as_bytes()).is_ok(), "{valid}");
         }
         for invalid in ["/%c0%af", "/%C1%BF", "/%e0%80%af", "/%F0%8f%80%af", "/é"] {
-            assert!(check(b"GET", invalid.as_bytes()).is_err(), "{invalid}");
+            assert!(validate_target(b"GET", invalid.as_bytes()).is_err(), "{invalid}");
         }
     }
 }

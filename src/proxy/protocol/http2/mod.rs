@@ -18,13 +18,13 @@ use http::{HeaderMap, HeaderValue};
 
 pub(crate) use hpack::RecentValues;
 pub(crate) use read_budget::BudgetedIo;
-pub(crate) use recv_body::{RecvBodies, RecvBody};
+pub(crate) use recv_body::{ConnectionRecvBodies, RecvBody};
 pub(crate) use responder::Responder;
 pub(crate) use send_body::{BodySender, SendTimer, reset_reason};
 
 /// Disables h2's limit on buffered small DATA frames, which closes the whole connection when one reader falls behind. h2
-/// also never refunds frames that arrive for a reset stream. [`RecvBodies`] bounds the memory instead.
-pub(crate) const DATA_FRAME_BUDGET: usize = usize::MAX;
+/// also never refunds frames that arrive for a reset stream. [`ConnectionRecvBodies`] bounds the memory instead.
+pub(crate) const BUFFERED_DATA_FRAME_BUDGET: usize = usize::MAX;
 
 /// Maximum bytes of one stream that wait in h2 for the socket.
 pub(crate) const SEND_BUFFER_BYTES: usize = 128 << 10;
@@ -35,7 +35,7 @@ pub(crate) const RESET_STREAMS_MAX: usize = 1000;
 
 /// Copies header values out of the buffer that they were parsed from. h2's HPACK table keeps the values that it sends, and
 /// each would keep its whole read buffer allocated for as long as the connection is idle.
-pub(crate) fn detach_values(headers: &mut HeaderMap) {
+pub(crate) fn reallocate_header_values(headers: &mut HeaderMap) {
     // Sensitive values are never indexed (RFC 7541 §7.1.3).
     for value in headers.values_mut().filter(|value| !value.is_sensitive()) {
         if let Ok(copy) = HeaderValue::from_bytes(value.as_bytes()) {
@@ -61,7 +61,7 @@ mod tests {
             );
         }
         assert!(!buffer.is_unique());
-        detach_values(&mut headers);
+        reallocate_header_values(&mut headers);
         assert!(buffer.is_unique());
         assert_eq!(
             headers.get_all("x-trace").iter().collect::<Vec<_>>(),

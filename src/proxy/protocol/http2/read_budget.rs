@@ -10,20 +10,20 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::recv_body::RecvBodies;
+use super::recv_body::ConnectionRecvBodies;
 use crate::transport::write_through::write_through;
 
 /// The read budget of one poll: four frames of the default size, or about 6,500 frames of one byte.
-const POLL_BYTES_MAX: usize = 64 << 10;
+const BYTES_PER_POLL_MAX: usize = 64 << 10;
 
-/// A transport that yields after [`POLL_BYTES_MAX`], until [`RecvBodies::end_poll`] is called.
+/// A transport that yields after [`BYTES_PER_POLL_MAX`], until [`ConnectionRecvBodies::finish_connection_poll`] is called.
 pub(crate) struct BudgetedIo<T> {
     io: T,
-    bodies: Rc<RecvBodies>,
+    bodies: Rc<ConnectionRecvBodies>,
 }
 
 impl<T> BudgetedIo<T> {
-    pub(crate) fn new(io: T, bodies: &Rc<RecvBodies>) -> Self {
+    pub(crate) fn new(io: T, bodies: &Rc<ConnectionRecvBodies>) -> Self {
         let bodies = Rc::clone(bodies);
         Self { io, bodies }
     }
@@ -33,7 +33,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for BudgetedIo<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let read = this.bodies.poll_read_bytes();
-        if read.get() >= POLL_BYTES_MAX {
+        if read.get() >= BYTES_PER_POLL_MAX {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }

@@ -18,12 +18,12 @@ const COMPACTION_INTERVAL_BYTES: usize = 16 << 10;
 
 /// The bodies being received on one connection.
 #[derive(Default)]
-pub(crate) struct RecvBodies {
+pub(crate) struct ConnectionRecvBodies {
     streams: RefCell<Vec<Weak<RefCell<RecvState>>>>,
     /// The total bytes queued for all streams.
     queued_bytes: Cell<usize>,
     /// The total bytes queued for streams that have no reader yet.
-    waiting_bytes: Cell<usize>,
+    bytes_awaiting_reader: Cell<usize>,
     /// Whether queued data has filled the connection window.
     is_window_full: Cell<bool>,
     /// The bytes read in the current poll of the connection's task.
@@ -38,14 +38,14 @@ pub(crate) struct RecvBody {
     state: Rc<RefCell<RecvState>>,
     /// Remaining bytes according to `Content-Length`, which h2 enforces.
     remaining_bytes: Option<u64>,
-    has_data: bool,
+    may_have_more_data: bool,
 }
 
 struct RecvState {
     stream: RecvStream,
-    connection: Rc<RecvBodies>,
+    connection: Rc<ConnectionRecvBodies>,
     /// Data taken from h2 and not yet read: `blocks`, then `tail`.
-    blocks: VecDeque<Bytes>,
+    queued_blocks: VecDeque<Bytes>,
     tail: BytesMut,
     queued_bytes: usize,
     phase: ReadPhase,
@@ -55,22 +55,22 @@ struct RecvState {
 
 enum ReadPhase {
     /// The body has no reader yet. If there is a waker, the request is not yet admitted and can be evicted.
-    Waiting(Option<Waker>),
+    AwaitingReader(Option<Waker>),
     /// The request must be rejected to free the connection window.
     Evicted,
     Reading,
 }
 
-impl RecvBodies {
+impl ConnectionRecvBodies {
     /// Registers `stream`, whose `Content-Length` is `length`.
     pub(crate) fn register(self: &Rc<Self>, stream: RecvStream, length: Option<u64>) -> RecvBody {
         let state = Rc::new(RefCell::new(RecvState {
             stream,
             connection: Rc::clone(self),
-            blocks: VecDeque::new(),
+            queued_blocks: VecDeque::new(),
             tail: BytesMut::new(),
             queued_bytes: 0,
-            phase: ReadPhase::Waiting(None),
+            phase: ReadPhase::AwaitingReader(None),
             is_discarded: false,
         }));
         let mut streams = self.streams.borrow_mut();
@@ -81,13 +81,13 @@ impl RecvBodies {
         RecvBody {
             state,
             remaining_bytes: length,
-            has_data: true,
+            may_have_more_data: true,
         }
     }
 
     /// Ends one poll of the connection's task, and compacts the streams if enough was read. Returns the bytes read in that
     /// poll.
-    pub(crate) fn end_poll(&self) -> usize {
+    pub(crate) fn finish_connection_poll(&self) -> usize {
         let read = self.poll_read_bytes.take();
         let uncompacted = self.uncompacted_bytes.take() + read;
         if uncompacted < COMPACTION_INTERVAL_BYTES {
@@ -107,19 +107,19 @@ impl RecvBodies {
     }
 
     /// The part of [`Self::queued_bytes`] that has no reader yet.
-    pub(crate) fn waiting_bytes(&self) -> usize {
-        self.waiting_bytes.get()
+    pub(crate) fn bytes_awaiting_reader(&self) -> usize {
+        self.bytes_awaiting_reader.get()
     }
 
     /// Records the size of the connection window if it cannot grow, so that bodies without a reader could fill it.
-    pub(crate) fn set_window(&self, limited_to: Option<usize>) {
+    pub(crate) fn set_window_limit(&self, limited_to: Option<usize>) {
         let is_full = |window| self.queued_bytes() + COMPACTION_INTERVAL_BYTES >= window;
         self.is_window_full.set(limited_to.is_some_and(is_full));
-        self.evict_if_blocked();
+        self.evict_if_window_blocked();
     }
 
     /// Evicts the newest waiting body if the window is blocked while a reader needs data. One eviction runs at a time.
-    fn evict_if_blocked(&self) {
+    fn evict_if_window_blocked(&self) {
         if !self.is_window_full.get() {
             return;
         }
@@ -129,10 +129,11 @@ impl RecvBodies {
             return;
         }
         let mut bodies = streams.iter().rev().map(|stream| stream.borrow_mut());
-        let newest =
-            bodies.find(|body| body.queued_bytes > 0 && matches!(body.phase, ReadPhase::Waiting(Some(_))));
+        let newest = bodies
+            .find(|body| body.queued_bytes > 0 && matches!(body.phase, ReadPhase::AwaitingReader(Some(_))));
         if let Some(mut body) = newest
-            && let ReadPhase::Waiting(Some(waker)) = std::mem::replace(&mut body.phase, ReadPhase::Evicted)
+            && let ReadPhase::AwaitingReader(Some(waker)) =
+                std::mem::replace(&mut body.phase, ReadPhase::Evicted)
         {
             // The next resize decides whether that was enough.
             self.is_window_full.set(false);
@@ -153,7 +154,7 @@ impl RecvBody {
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
         let polled = self.poll_next(cx);
         if polled.is_pending() {
-            self.evict_if_blocked();
+            self.evict_if_window_blocked();
         }
         polled
     }
@@ -162,17 +163,19 @@ impl RecvBody {
     pub(crate) fn poll_evicted(&self, cx: &Context<'_>) -> Poll<()> {
         match &mut self.state.borrow_mut().phase {
             ReadPhase::Evicted => return Poll::Ready(()),
-            ReadPhase::Waiting(waker) => *waker = Some(cx.waker().clone()),
+            ReadPhase::AwaitingReader(waker) => *waker = Some(cx.waker().clone()),
             ReadPhase::Reading => {}
         }
-        self.evict_if_blocked();
+        self.evict_if_window_blocked();
         Poll::Pending
     }
 
     /// Prevents the eviction of this body once [`Self::poll_evicted`] is no longer polled.
     pub(crate) fn disable_eviction(&self) {
-        if let phase @ (ReadPhase::Waiting(_) | ReadPhase::Evicted) = &mut self.state.borrow_mut().phase {
-            *phase = ReadPhase::Waiting(None);
+        if let phase @ (ReadPhase::AwaitingReader(_) | ReadPhase::Evicted) =
+            &mut self.state.borrow_mut().phase
+        {
+            *phase = ReadPhase::AwaitingReader(None);
         }
     }
 
@@ -181,15 +184,15 @@ impl RecvBody {
         self.state.borrow_mut().is_discarded = true;
     }
 
-    fn evict_if_blocked(&self) {
+    fn evict_if_window_blocked(&self) {
         let connection = Rc::clone(&self.state.borrow().connection);
-        connection.evict_if_blocked();
+        connection.evict_if_window_blocked();
     }
 
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
         let mut state = self.state.borrow_mut();
         state.start_reading();
-        if self.has_data {
+        if self.may_have_more_data {
             let data = match state.pop() {
                 Some(data) => Some(data),
                 None => ready!(state.stream.poll_data(cx)).transpose()?,
@@ -201,7 +204,7 @@ impl RecvBody {
                     .map(|remaining| remaining.saturating_sub(data.len() as u64));
                 return Poll::Ready(Some(Ok(Frame::data(data))));
             }
-            self.has_data = false;
+            self.may_have_more_data = false;
         }
         let trailers = ready!(state.stream.poll_trailers(cx))?;
         Poll::Ready(trailers.map(|trailers| Ok(Frame::trailers(trailers))))
@@ -226,7 +229,7 @@ impl RecvState {
             ReadPhase::Reading
         ) {
             self.connection
-                .waiting_bytes
+                .bytes_awaiting_reader
                 .update(|total| total - self.queued_bytes);
         }
     }
@@ -254,12 +257,13 @@ impl RecvState {
         self.set_queued_bytes(self.queued_bytes + data.len());
         let is_small = data.len() < COPIED_FRAME_BYTES_MAX;
         if !self.tail.is_empty() && (!is_small || self.tail.len() + data.len() > MERGED_BLOCK_BYTES) {
-            self.blocks.push_back(std::mem::take(&mut self.tail).freeze());
+            self.queued_blocks
+                .push_back(std::mem::take(&mut self.tail).freeze());
         }
         if is_small {
             self.tail.extend_from_slice(&data);
         } else {
-            self.blocks.push_back(data);
+            self.queued_blocks.push_back(data);
         }
     }
 
@@ -267,7 +271,7 @@ impl RecvState {
         if self.queued_bytes == 0 {
             return None;
         }
-        let block = self.blocks.pop_front();
+        let block = self.queued_blocks.pop_front();
         let data = block.unwrap_or_else(|| std::mem::take(&mut self.tail).freeze());
         self.set_queued_bytes(self.queued_bytes - data.len());
         Some(data)
@@ -277,7 +281,7 @@ impl RecvState {
         let change = |total| total - self.queued_bytes + bytes;
         self.connection.queued_bytes.update(change);
         if !matches!(self.phase, ReadPhase::Reading) {
-            self.connection.waiting_bytes.update(change);
+            self.connection.bytes_awaiting_reader.update(change);
         }
         self.queued_bytes = bytes;
     }

@@ -57,7 +57,7 @@ impl Responder {
         if !matches!(status, StatusCode::CONTINUE | StatusCode::SWITCHING_PROTOCOLS) {
             let mut headers = headers.clone();
             remove_hop_by_hop(&mut headers);
-            super::detach_values(&mut headers);
+            super::reallocate_header_values(&mut headers);
             self.send_interim(status, headers);
         }
     }

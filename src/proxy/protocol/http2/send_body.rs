@@ -16,9 +16,9 @@ use hyper::body::{Body, Frame};
 /// The size below which a frame counts as small. Larger frames are bounded by h2's limit on buffered bytes.
 const SMALL_FRAME_BYTES: usize = 1024;
 /// Maximum small frames of a stream that wait for the socket.
-const SMALL_FRAMES_MAX: usize = 32;
+const QUEUED_SMALL_FRAMES_MAX: usize = 32;
 /// The first small frames are not tracked, which saves short bodies two allocations.
-const UNTRACKED_FRAMES: u8 = 4;
+const UNTRACKED_SMALL_FRAMES_MAX: u8 = 4;
 
 /// Decides how long a stream may wait for its peer.
 pub(crate) trait SendTimer {
@@ -41,14 +41,14 @@ impl SendTimer for () {
 pub(crate) struct BodySender<T> {
     stream: SendStream<Bytes>,
     timer: T,
-    untracked_frames: u8,
+    untracked_small_frame_count: u8,
     backlog: Option<Arc<FrameBacklog>>,
 }
 
 /// Small frames that h2 has not written yet.
 #[derive(Default)]
 struct FrameBacklog {
-    frames: AtomicUsize,
+    frame_count: AtomicUsize,
     waker: AtomicWaker,
 }
 
@@ -60,7 +60,7 @@ impl<T: SendTimer> BodySender<T> {
         Self {
             stream,
             timer,
-            untracked_frames: 0,
+            untracked_small_frame_count: 0,
             backlog: None,
         }
     }
@@ -99,7 +99,7 @@ impl<T: SendTimer> BodySender<T> {
         match frame.into_data().map_err(Frame::into_trailers) {
             Ok(data) => self.send_data(data, is_last).await.map(|()| is_last),
             Err(Ok(mut trailers)) => {
-                super::detach_values(&mut trailers);
+                super::reallocate_header_values(&mut trailers);
                 self.stream.send_trailers(trailers).map(|()| true)
             }
             Err(Err(_)) => Ok(false),
@@ -116,7 +116,7 @@ impl<T: SendTimer> BodySender<T> {
             let capacity = poll_fn(|cx| self.poll_capacity(cx)).await?;
             let part = data.split_to(capacity.min(data.len()));
             self.timer.record_sent(part.len());
-            let part = self.track(part);
+            let part = self.track_small_frame(part);
             self.stream.send_data(part, is_last && data.is_empty())?;
         }
         Ok(())
@@ -138,16 +138,16 @@ impl<T: SendTimer> BodySender<T> {
         Poll::Ready(Err(self.reset(Reason::CANCEL)))
     }
 
-    fn track(&mut self, data: Bytes) -> Bytes {
+    fn track_small_frame(&mut self, data: Bytes) -> Bytes {
         if data.len() >= SMALL_FRAME_BYTES {
             return data;
         }
-        if self.untracked_frames < UNTRACKED_FRAMES {
-            self.untracked_frames += 1;
+        if self.untracked_small_frame_count < UNTRACKED_SMALL_FRAMES_MAX {
+            self.untracked_small_frame_count += 1;
             return data;
         }
         let backlog = self.backlog.get_or_insert_default();
-        backlog.frames.fetch_add(1, Relaxed);
+        backlog.frame_count.fetch_add(1, Relaxed);
         Bytes::from_owner(TrackedFrame(data, Arc::clone(backlog)))
     }
 
@@ -175,7 +175,7 @@ pub(crate) fn reset_reason(error: &(dyn Error + 'static)) -> Reason {
 
 impl FrameBacklog {
     fn has_capacity(&self, cx: &Context<'_>) -> bool {
-        let has_capacity = self.frames.load(Relaxed) < SMALL_FRAMES_MAX;
+        let has_capacity = self.frame_count.load(Relaxed) < QUEUED_SMALL_FRAMES_MAX;
         if !has_capacity {
             // The connection runs on this thread, so no frame is dropped between the check and the registration.
             self.waker.register(cx.waker());
@@ -192,7 +192,7 @@ impl AsRef<[u8]> for TrackedFrame {
 
 impl Drop for TrackedFrame {
     fn drop(&mut self) {
-        self.1.frames.fetch_sub(1, Relaxed);
+        self.1.frame_count.fetch_sub(1, Relaxed);
         self.1.waker.wake();
     }
 }

@@ -6,7 +6,7 @@ use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
 use weir_config::OnMissingKey;
 use weir_core::{
     CompositeKey, CountBy, FormEncoded, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart,
-    MissingPolicy, Rule, Selector,
+    MissingKeyPolicy, Rule, Selector,
 };
 
 use super::RequestAttrs;
@@ -14,7 +14,7 @@ use super::RequestAttrs;
 /// Computes the key of one rule for the requests of one route.
 pub(super) struct KeyExtractor {
     count_by: CountBy,
-    on_missing: MissingPolicy,
+    on_missing: MissingKeyPolicy,
     ip_prefixes: IpPrefixes,
     /// The precomputed key, if it is the same for every request.
     fixed_key: Option<KeyHash>,
@@ -22,18 +22,18 @@ pub(super) struct KeyExtractor {
     route: Option<Box<str>>,
     upstream: Option<Box<str>>,
     /// Set if the rule counts by group.
-    groups: Option<Box<GroupChooser>>,
+    group_chooser: Option<Box<ConsumerGroupChooser>>,
 }
 
 /// Chooses the group that a consumer counts as.
-struct GroupChooser {
+struct ConsumerGroupChooser {
     /// The sorted names of all groups. A consumer refers to them by index.
-    names: Arc<[String]>,
+    group_names: Arc<[String]>,
     /// The groups in the rule's `for`, which take precedence.
     preferred_groups: Box<[usize]>,
 }
 
-impl GroupChooser {
+impl ConsumerGroupChooser {
     fn new(rule: &Rule, names: &Arc<[String]>) -> Self {
         let listed = if rule.overrides.is_some() {
             &rule.within
@@ -46,7 +46,7 @@ impl GroupChooser {
         };
         Self {
             preferred_groups: listed.iter().filter_map(index).collect(),
-            names: Arc::clone(names),
+            group_names: Arc::clone(names),
         }
     }
 
@@ -54,7 +54,7 @@ impl GroupChooser {
         let groups = &subject.caller.as_ref()?.consumer.groups;
         let preferred = groups.iter().find(|index| self.preferred_groups.contains(index));
         let index = preferred.or(groups.first())?;
-        self.names.get(*index).map(String::as_str)
+        self.group_names.get(*index).map(String::as_str)
     }
 }
 
@@ -80,8 +80,8 @@ impl KeyExtractor {
             ip_prefixes: rule.prefixes(defaults),
             count_by: rule.count_by.clone(),
             on_missing: rule.missing,
-            groups: (rule.count_by.key_parts().contains(&KeyPart::Group))
-                .then(|| Box::new(GroupChooser::new(rule, group_names))),
+            group_chooser: (rule.count_by.key_parts().contains(&KeyPart::ConsumerGroup))
+                .then(|| Box::new(ConsumerGroupChooser::new(rule, group_names))),
         }
     }
 
@@ -120,14 +120,15 @@ impl KeyExtractor {
         read: impl FnOnce(&Identity<'_>) -> R,
     ) -> Result<R, OnMissingKey> {
         let CountBy::Combination(combination) = &self.count_by else {
-            return Ok(read(
-                &self.or_fallback(find_identity(&self.count_by, subject, self), subject)?,
-            ));
+            return Ok(read(&self.apply_missing_key_policy(
+                find_identity(&self.count_by, subject, self),
+                subject,
+            )?));
         };
         let mut identities = [Identity::All; CompositeKey::PARTS_MAX];
         let mut count = 0;
         for (identity, part) in identities.iter_mut().zip(combination.key_parts()) {
-            *identity = self.or_fallback(self.find_part(part, subject), subject)?;
+            *identity = self.apply_missing_key_policy(self.find_key_part(part, subject), subject)?;
             count += 1;
         }
         Ok(match identities.get(..count).unwrap_or_default() {
@@ -138,31 +139,34 @@ impl KeyExtractor {
 
     /// Returns the value of one part of a key. Groups, certificates and models are identified by their text, as in the headers
     /// that upstreams receive.
-    fn find_part<'s>(
+    fn find_key_part<'s>(
         &'s self,
         part: &'s KeyPart,
         subject: &'s RequestAttrs<'_>,
     ) -> Result<Identity<'s>, KeyError> {
         let name = match part {
-            KeyPart::Basic(part) => return find_identity(part, subject, self),
-            KeyPart::Group => self.groups.as_ref().and_then(|groups| groups.choose(subject)),
+            KeyPart::CountBy(part) => return find_identity(part, subject, self),
+            KeyPart::ConsumerGroup => self
+                .group_chooser
+                .as_ref()
+                .and_then(|groups| groups.choose(subject)),
             KeyPart::ClientCert => subject.certificate.name.as_deref(),
-            KeyPart::Model => subject.model,
+            KeyPart::LlmModel => subject.llm_model,
         };
         Ok(Identity::Header(name.ok_or(KeyError::Missing)?.as_bytes()))
     }
 
     #[inline]
-    fn or_fallback<'s>(
+    fn apply_missing_key_policy<'s>(
         &self,
         found: Result<Identity<'s>, KeyError>,
         subject: &RequestAttrs<'_>,
     ) -> Result<Identity<'s>, OnMissingKey> {
         match (found, self.on_missing) {
             (Ok(identity), _) => Ok(identity),
-            (Err(KeyError::Missing), MissingPolicy::Skip) => Err(OnMissingKey::Skip),
-            (Err(_), MissingPolicy::Deny) => Err(OnMissingKey::Deny),
-            (Err(_), MissingPolicy::Ip | MissingPolicy::Skip) => {
+            (Err(KeyError::Missing), MissingKeyPolicy::Skip) => Err(OnMissingKey::Skip),
+            (Err(_), MissingKeyPolicy::Deny) => Err(OnMissingKey::Deny),
+            (Err(_), MissingKeyPolicy::Ip | MissingKeyPolicy::Skip) => {
                 Ok(self.ip_prefixes.identity(subject.client_ip))
             }
         }
@@ -195,7 +199,7 @@ fn find_identity<'s>(
         }
         CountBy::Cookie(name) => Identity::Cookie(unique_value(cookies(subject.headers, name.as_bytes()))?),
         CountBy::Query(name) => Identity::Query(unique_value(FormEncoded::parameters(subject.query, name))?),
-        CountBy::Path => Identity::Path(subject.counted_path),
+        CountBy::Path => Identity::Path(subject.rate_limit_path),
         CountBy::Method => Identity::Method(subject.method.as_str()),
         CountBy::Route => Identity::Route(key.route.as_deref().unwrap_or(subject.route)),
         CountBy::Upstream => Identity::Upstream(

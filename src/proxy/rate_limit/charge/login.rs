@@ -1,7 +1,7 @@
 //! Selects the rules that count failed authentication, before the caller is known.
 
 use http::{HeaderMap, StatusCode};
-use weir_config::{OnMissingKey, RuleMatch, select};
+use weir_config::{OnMissingKey, RuleMatch, for_each_applicable_rule};
 use weir_core::{IdentityHasher, Rule};
 
 use super::RequestAttrs;
@@ -39,7 +39,7 @@ impl ChargePlan {
             found => found,
         };
         // The selection cannot fail, because denials are mapped to charges.
-        let _ = select(
+        let _ = for_each_applicable_rule(
             counted(global),
             &self.rules,
             |planned| counted(planned.matches(subject)),

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use weir_auth::{CONSUMER_HEADERS, ConsumerIndex};
 use weir_config::{
     Config, CounterNames, DenyReason, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
-    SelectableRule, rule_headers, select, selector_headers,
+    SelectableRule, for_each_applicable_rule, rule_headers, selector_headers,
 };
 use weir_core::clients::PropertiesByRule;
 use weir_core::decide::{Charge, Rules};
@@ -41,9 +41,9 @@ pub(crate) struct RuleIndex<'c> {
     ip_prefixes: IpPrefixes,
     counter_names: &'c CounterNames,
     config: &'c Config,
-    properties: PropertiesByRule,
+    properties_by_rule: PropertiesByRule,
     /// Empty unless a rule counts by group.
-    group_names: Arc<[String]>,
+    consumer_group_names: Arc<[String]>,
 }
 
 impl<'c> RuleIndex<'c> {
@@ -68,13 +68,13 @@ impl<'c> RuleIndex<'c> {
             ..Rule::new("", [])
         };
         let mut counted = rules.iter().map(|(_, rule, _)| &rule.count_by);
-        let by_group = counted.any(|count_by| count_by.key_parts().contains(&KeyPart::Group));
+        let by_group = counted.any(|count_by| count_by.key_parts().contains(&KeyPart::ConsumerGroup));
         let group_names = by_group.then(|| directory.group_names().into());
         let global_headers = selector_headers(&config.exempt).chain(selector_headers(&config.deny));
         let mut rule_set = Self {
             config: root,
-            properties: root.rule_properties(),
-            group_names: group_names.unwrap_or_default(),
+            properties_by_rule: root.rule_properties(),
+            consumer_group_names: group_names.unwrap_or_default(),
             by_route: HashMap::new(),
             by_upstream: HashMap::new(),
             unscoped_rules: Vec::new(),
@@ -92,7 +92,7 @@ impl<'c> RuleIndex<'c> {
                     .iter()
                     .for_each(|name| rule_set.by_route.entry(name.clone()).or_default().push(at)),
                 RuleScope::Upstream(name) => {
-                    let group = names.upstream_group(name).to_owned();
+                    let group = names.upstream_rule_group(name).to_owned();
                     rule_set.by_upstream.entry(group).or_default().push(at);
                 }
             }
@@ -127,7 +127,7 @@ impl<'c> RuleIndex<'c> {
     fn applicable_rules(&self, route: &str, upstream: Option<&str>) -> Vec<&IndexedRule> {
         let of_route = self.by_route.get(route);
         let of_upstream =
-            upstream.and_then(|name| self.by_upstream.get(self.counter_names.upstream_group(name)));
+            upstream.and_then(|name| self.by_upstream.get(self.counter_names.upstream_rule_group(name)));
         let named = of_route.into_iter().chain(of_upstream).flatten();
         let mut indexes: Vec<_> = self.unscoped_rules.iter().chain(named).copied().collect();
         indexes.sort_unstable();
@@ -152,23 +152,23 @@ impl<'c> RuleIndex<'c> {
         hasher: &IdentityHasher,
     ) -> Vec<PlannedRule> {
         let (mut exclusion_sets, mut indexes) = (Vec::<Vec<PlannedRule>>::new(), HashMap::new());
-        let upstream_key = upstream.map(|name| self.counter_names.upstream_key(name));
-        let keys = (self.counter_names.route_key(route), upstream_key);
+        let upstream_key = upstream.map(|name| self.counter_names.upstream_counter_key(name));
+        let keys = (self.counter_names.route_counter_key(route), upstream_key);
         for (rule_index, rule, selectors) in rules {
             let set = *indexes.entry(rule.set()).or_insert(exclusion_sets.len());
             if set == exclusion_sets.len() {
                 exclusion_sets.push(Vec::new());
             }
-            let route_cost = rule.hits_by_route.get(route).copied();
+            let route_cost = rule.cost_by_route.get(route).copied();
             exclusion_sets[set].push(PlannedRule {
                 rule_index: *rule_index,
                 hits: route_cost.unwrap_or(rule.hits),
                 has_route_cost: route_cost.is_some(),
-                key: KeyExtractor::new(rule, self.ip_prefixes, &self.group_names, keys, hasher),
+                key: KeyExtractor::new(rule, self.ip_prefixes, &self.consumer_group_names, keys, hasher),
                 selectors: selectors.clone(),
                 is_shadow: rule.options.shadow,
                 counts_failed_logins: login::counts_auth_failures(rule),
-                exclusion_set: set,
+                mutual_exclusion_id: set,
             });
         }
         let mut planned = Vec::with_capacity(rules.len());
@@ -188,7 +188,7 @@ pub(crate) struct ChargePlan {
     /// The headers that rules read and that authentication determines.
     identity_headers: Box<[HeaderName]>,
     /// Whether any rule records the name and the tier of every client.
-    tracks_clients: bool,
+    records_client_names: bool,
     reads_model: bool,
     /// On a quota route, the rules to report.
     pub(super) quota_rules: Option<Box<[QuotaRule]>>,
@@ -206,7 +206,7 @@ pub(super) struct PlannedRule {
     /// Whether the rule counts requests that fail authentication.
     pub(super) counts_failed_logins: bool,
     /// An ID shared by rules that exclude one another.
-    exclusion_set: usize,
+    mutual_exclusion_id: usize,
 }
 
 impl SelectableRule for PlannedRule {
@@ -215,7 +215,7 @@ impl SelectableRule for PlannedRule {
     }
 
     fn is_exclusive_with(&self, next: &Self) -> bool {
-        self.exclusion_set == next.exclusion_set
+        self.mutual_exclusion_id == next.mutual_exclusion_id
     }
 }
 
@@ -248,8 +248,8 @@ impl ChargePlan {
             rules.filter_map(|(_, listed)| listed.ok()).collect()
         });
         let is_tracked = |(_, rule, _): &&IndexedRule| {
-            let properties = rule_set.properties.get(&rule.name);
-            properties.is_some_and(|it| it.reports_usage || it.tracks_tier)
+            let properties = rule_set.properties_by_rule.get(&rule.name);
+            properties.is_some_and(|it| it.reports_usage || it.replicates_client_tier)
         };
         let definitions = || applicable_rules.iter().map(|(_, rule, _)| rule);
         let cost_headers = definitions().filter_map(|rule| rule.options.hits.hidden());
@@ -257,7 +257,7 @@ impl ChargePlan {
         let read = read.map(|(_, name)| name).chain(&rule_set.global_headers);
         Self {
             rules: rule_set.plan_rules(&applicable_rules, (&route.name, upstream), hasher),
-            tracks_clients: applicable_rules.iter().any(is_tracked),
+            records_client_names: applicable_rules.iter().any(is_tracked),
             reads_model: applicable_rules.iter().any(|(_, rule, _)| rule.reads_model()),
             quota_rules: quota,
             identity_headers: rule_set.identity_headers(route, read),
@@ -290,8 +290,8 @@ impl ChargePlan {
 
     /// Whether a rule records the name and the tier of every client.
     #[inline]
-    pub(crate) fn tracks_clients(&self) -> bool {
-        self.tracks_clients
+    pub(crate) fn records_client_names(&self) -> bool {
+        self.records_client_names
     }
 
     /// Returns the cost of this route under the rule at `rule_index`, if `hits.by_route` has one.
@@ -350,9 +350,9 @@ impl ChargePlan {
     }
 
     /// Whether a rule selects, exempts or denies `directory` or a path in it.
-    pub(crate) fn selects_path_in(&self, directory: &str) -> bool {
+    pub(crate) fn has_path_selector_under(&self, directory: &str) -> bool {
         self.all_selectors()
-            .any(|selectors| selectors.selects_path_in(directory))
+            .any(|selectors| selectors.has_path_selector_under(directory))
     }
 
     pub(crate) fn counts_by_path(&self) -> bool {
@@ -376,7 +376,7 @@ impl ChargePlan {
         shadowed: &mut SmallVec<[usize; 2]>,
     ) -> Result<Charges, (DenyReason, Option<usize>)> {
         let mut charges = Charges::new();
-        let selected = select(
+        let selected = for_each_applicable_rule(
             RuleSelectors::matches(self.global_selectors.as_deref(), subject),
             &self.rules,
             |planned| planned.matches(subject),

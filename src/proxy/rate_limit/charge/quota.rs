@@ -1,7 +1,7 @@
 //! The response of a route with `respond.quota`: the limits of the caller.
 
 use serde::Serialize;
-use weir_config::{OnMissingKey, QuotaRule, select};
+use weir_config::{OnMissingKey, QuotaRule, for_each_applicable_rule};
 use weir_core::clients::parent_rule_name;
 use weir_core::decide::{Charge, Limiter, WindowState};
 use weir_core::{HeaderStyle, Hits, IdentityHasher, Rule, UnixMillis};
@@ -44,7 +44,7 @@ impl ChargePlan {
     ) -> Option<Charges> {
         let mut charges = Charges::new();
         let global = RuleSelectors::matches(self.global_selectors.as_deref(), subject);
-        let selected = select(
+        let selected = for_each_applicable_rule(
             global,
             &self.rules,
             |planned| planned.matches(subject),

@@ -29,8 +29,8 @@ impl RuleSelectors {
         rule.selectors().next().map(|_| {
             Arc::new(Self {
                 include: only.map(|list| SelectorSet::new(list, directory)).collect(),
-                exempt: SelectorSet::new(&rule.exempt, directory),
-                deny: SelectorSet::new(&rule.deny, directory),
+                exempt: SelectorSet::new(&rule.exempt_selectors, directory),
+                deny: SelectorSet::new(&rule.deny_selectors, directory),
             })
         })
     }
@@ -44,19 +44,19 @@ impl RuleSelectors {
     /// Returns whether each list contains either both paths or neither.
     pub(super) fn treats_paths_equally(&self, one: &str, other: &str) -> bool {
         let mut lists = self.include.iter().chain([&self.exempt, &self.deny]);
-        lists.all(|set| set.has_path(one) == set.has_path(other))
+        lists.all(|set| set.matches_path(one) == set.matches_path(other))
     }
 
     /// Returns whether `path` is treated at least as strictly as `other`: included and denied whenever `other` is, and exempt
     /// only if `other` is.
     pub(super) fn is_as_strict_as(&self, (path, other): (&str, &str)) -> bool {
         let mut restricting = self.include.iter().chain([&self.deny]);
-        restricting.all(|set| set.has_path(path) || !set.has_path(other))
-            && (self.exempt.has_path(other) || !self.exempt.has_path(path))
+        restricting.all(|set| set.matches_path(path) || !set.matches_path(other))
+            && (self.exempt.matches_path(other) || !self.exempt.matches_path(path))
     }
 
     /// Returns whether any list contains `directory` or a path in it.
-    pub(super) fn selects_path_in(&self, directory: &str) -> bool {
+    pub(super) fn has_path_selector_under(&self, directory: &str) -> bool {
         let sets = self.include.iter().chain([&self.exempt, &self.deny]);
         let mut paths = sets.flat_map(|set| &set.paths);
         paths.any(|path| {
@@ -84,7 +84,11 @@ struct SelectorSet {
 
 impl SelectorSet {
     fn new(list: &[RuleSelector], directory: &ConsumerIndex) -> Self {
-        let basic: &Vec<Selector> = &list.iter().filter_map(RuleSelector::as_basic).cloned().collect();
+        let basic: &Vec<Selector> = &list
+            .iter()
+            .filter_map(RuleSelector::as_request_attribute)
+            .cloned()
+            .collect();
         let header = |selector: &Selector| match selector {
             Selector::Header(name, value) => Some((name.clone(), value.clone())),
             _ => None,
@@ -105,36 +109,36 @@ impl SelectorSet {
     }
 
     fn matches(&self, subject: &RequestAttrs<'_>) -> bool {
-        self.has_address(subject.client_ip)
+        self.matches_address(subject.client_ip)
             || subject
                 .caller
                 .as_ref()
                 .is_some_and(|caller| self.consumers.has(caller))
-            || self.has_header(subject)
-            || self.has_path(subject.path)
+            || self.matches_header(subject)
+            || self.matches_path(subject.path)
             || self.other_selectors.iter().any(|selector| match selector {
-                RuleSelector::Basic(_) => false,
+                RuleSelector::RequestAttribute(_) => false,
                 RuleSelector::Claim { name, value } => subject
                     .caller
                     .as_ref()
                     .is_some_and(|it| it.has_claim(name, value)),
                 RuleSelector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),
-                RuleSelector::Model(pattern) => {
-                    subject.model.is_some_and(|model| is_model_match(pattern, model))
-                }
+                RuleSelector::LlmModel(pattern) => subject
+                    .llm_model
+                    .is_some_and(|model| is_model_match(pattern, model)),
             })
     }
 
-    fn has_address(&self, client: IpAddr) -> bool {
+    fn matches_address(&self, client: IpAddr) -> bool {
         self.networks.contains(client)
     }
 
-    fn has_path(&self, path: &str) -> bool {
+    fn matches_path(&self, path: &str) -> bool {
         self.paths.binary_search_by(|set| set.as_str().cmp(path)).is_ok()
     }
 
     /// Returns whether a header selector matches. The value may be a secret, so it is compared in constant time.
-    fn has_header(&self, subject: &RequestAttrs<'_>) -> bool {
+    fn matches_header(&self, subject: &RequestAttrs<'_>) -> bool {
         self.headers.iter().any(|(name, value)| {
             let mut lines = subject.headers.get_all(name).iter();
             lines.any(|line| bool::from(line.as_bytes().ct_eq(value.as_bytes())))

@@ -16,7 +16,7 @@ pub(crate) struct RequestAttrs<'r> {
     /// The verified client certificate of the connection.
     pub(crate) certificate: &'r ClientCertificate,
     /// The model of an LLM request, in lowercase.
-    pub(crate) model: Option<&'r str>,
+    pub(crate) llm_model: Option<&'r str>,
     pub(crate) method: &'r Method,
     /// The request's header fields, as the client sent them.
     pub(crate) headers: &'r HeaderMap,
@@ -25,7 +25,7 @@ pub(crate) struct RequestAttrs<'r> {
     /// The path that selectors match.
     pub(crate) path: &'r str,
     /// The form of the path that is used as a rate limit key.
-    pub(crate) counted_path: &'r str,
+    pub(crate) rate_limit_path: &'r str,
     /// The raw query, without the question mark. May be empty.
     pub(crate) query: &'r str,
     /// The name of the matched route.

@@ -10,11 +10,11 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use weir_core::LlmTokens;
 use weir_core::decide::{Charge, Reservation, SyncAction};
 
-use super::Metering;
+use super::MeteredRules;
 use super::metrics::Estimate;
 use crate::protocol::body::RequestBody;
-use crate::rate_limit::usage::{UsageFilter, UsageScanner};
-use crate::telemetry::access_log::{AccessEntry, Usage};
+use crate::rate_limit::usage::{UsageEventFilter, UsageScanner};
+use crate::telemetry::access_log::{AccessEntry, LlmUsage};
 
 /// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
 const TIMEOUT_STATUSES: [u16; 2] = [504, 524];
@@ -27,23 +27,23 @@ pub(crate) enum ExchangeEnd {
     /// The upstream sent its whole response.
     Complete,
     /// The request did not reach a model.
-    NotServed,
+    ModelNotReached,
     Interrupted(Estimate),
 }
 
 /// The holds of one request, and the usage that its response has reported so far.
-pub(crate) struct Meter {
-    metering: Arc<Metering>,
-    worker: u32,
+pub(crate) struct ResponseCostMeter {
+    metering: Arc<MeteredRules>,
+    worker_index: u32,
     charges: Vec<RuleCharge>,
     request_bytes: Rc<Cell<u64>>,
     status: Option<StatusCode>,
-    is_compressed: bool,
+    is_response_compressed: bool,
     /// The request only counts the tokens of a prompt, so its response has no usage.
-    only_counts_tokens: bool,
+    is_token_count_request: bool,
     scanner: UsageScanner,
     /// Set if Weir asked for the usage event, and the client did not.
-    filter: Option<Box<UsageFilter>>,
+    filter: Option<Box<UsageEventFilter>>,
     /// The charged tokens, once the holds are settled. Boxed, because open streams do not need it.
     charged_tokens: Option<Box<(LlmTokens, Option<Estimate>)>>,
 }
@@ -56,16 +56,16 @@ struct RuleCharge {
     reservation: Option<Reservation>,
 }
 
-impl Meter {
-    pub(crate) fn new(metering: &Arc<Metering>, worker: usize) -> Self {
+impl ResponseCostMeter {
+    pub(crate) fn new(metering: &Arc<MeteredRules>, worker: usize) -> Self {
         Self {
             metering: Arc::clone(metering),
-            worker: u32::try_from(worker).unwrap_or(u32::MAX),
+            worker_index: u32::try_from(worker).unwrap_or(u32::MAX),
             charges: Vec::new(),
             request_bytes: Rc::default(),
             status: None,
-            is_compressed: false,
-            only_counts_tokens: false,
+            is_response_compressed: false,
+            is_token_count_request: false,
             scanner: UsageScanner::default(),
             filter: None,
             charged_tokens: None,
@@ -85,7 +85,7 @@ impl Meter {
 
     /// Records the requested `model`, the upstream's `path`, and whether Weir has added `include_usage` to the request.
     pub(crate) fn record_request(&mut self, model: &str, path: &str, has_added_usage: bool) {
-        self.only_counts_tokens = TOKEN_COUNT_PATHS.iter().any(|end| path.ends_with(*end));
+        self.is_token_count_request = TOKEN_COUNT_PATHS.iter().any(|end| path.ends_with(*end));
         self.scanner.set_default_model(model);
         self.filter = has_added_usage.then(Box::default);
     }
@@ -106,7 +106,7 @@ impl Meter {
     /// Asks the upstream for an uncompressed response, and counts the bytes of the request for an estimate.
     pub(crate) fn prepare_request(&self, headers: &mut HeaderMap, body: &mut RequestBody) {
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
-        body.count_bytes(&self.request_bytes);
+        body.attach_byte_counter(&self.request_bytes);
     }
 
     /// Records the status and encoding of the upstream's response. Each of its headers is in `headers` or in `lines`.
@@ -116,17 +116,17 @@ impl Meter {
         let lines = lines.split(|byte| *byte == b'\n');
         let in_lines = lines.filter_map(|line| line.strip_prefix(b"content-encoding:"));
         let mut codings = in_map.chain(in_lines).map(<[u8]>::trim_ascii);
-        self.is_compressed =
+        self.is_response_compressed =
             codings.any(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity"));
         self.status = Some(status);
         self.filter
-            .take_if(|_| self.is_compressed || !status.is_success());
+            .take_if(|_| self.is_response_compressed || !status.is_success());
     }
 
     /// Scans a part of the response body. The cost is settled before the client receives the last event, because its next
     /// request may follow at once. Returns the filtered bytes for the client if [`Self::strips_usage_event`] is true.
-    pub(crate) fn scan(&mut self, bytes: &[u8], is_last: bool) -> Option<Bytes> {
-        if self.is_settled() || self.is_compressed {
+    pub(crate) fn scan_response_chunk(&mut self, bytes: &[u8], is_last: bool) -> Option<Bytes> {
+        if self.is_settled() || self.is_response_compressed {
             return None;
         }
         let filtered = (self.filter.as_mut()).map(|filter| filter.filter(&mut self.scanner, bytes, is_last));
@@ -134,17 +134,17 @@ impl Meter {
             self.scanner.feed(bytes);
         }
         if self.scanner.has_last_event() {
-            self.settle(ExchangeEnd::Complete);
+            self.charge_final_cost(ExchangeEnd::Complete);
         }
         filtered
     }
 
     /// Replaces the holds by the cost. Later calls have no effect.
-    pub(crate) fn settle(&mut self, ending: ExchangeEnd) {
+    pub(crate) fn charge_final_cost(&mut self, ending: ExchangeEnd) {
         if self.is_settled() {
             return;
         }
-        let (tokens, estimate) = self.tokens(ending);
+        let (tokens, estimate) = self.tokens_to_charge(ending);
         self.charged_tokens = Some(Box::new((tokens, estimate)));
         let (parts, decider) = (
             self.scanner.observed().tokens_by_model(tokens),
@@ -158,30 +158,31 @@ impl Meter {
                 continue;
             };
             let token_cost = rule.token_cost.as_ref();
-            let (cost, unpriced) = token_cost.map_or((0, None), |usage| usage.hits(&parts));
+            let (cost, unpriced) =
+                token_cost.map_or((0, None), |usage| usage.hits_and_unpriced_model(&parts));
             // An estimate is at least the hold.
             charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
             urgency = urgency.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));
-            if let Some(counts) = rule.counts.shard(self.worker as usize) {
+            if let Some(counts) = rule.counts.shard(self.worker_index as usize) {
                 counts.record_cost(charge.hits, estimate);
                 // An estimate without a model is already reported as an estimate.
                 if let Some(model) = unpriced.filter(|model| !model.is_empty() || estimate.is_none()) {
                     counts.unpriced(model);
                 }
                 if matches!(estimate, Some(Estimate::Missing | Estimate::Compressed)) {
-                    counts.record_unreadable();
+                    counts.record_unreadable_cost();
                 }
             }
         }
-        drop(decider.announce(urgency));
+        drop(decider.start_gossip_flush(urgency));
     }
 
     /// Adds the settled usage and costs to the access log.
-    pub(crate) fn log(&self, entry: &mut AccessEntry) {
+    pub(crate) fn add_to_access_log(&self, entry: &mut AccessEntry) {
         let Some(&(tokens, estimate)) = self.charged_tokens.as_deref() else {
             return;
         };
-        let usage = Usage {
+        let usage = LlmUsage {
             model: Some(self.scanner.observed().model()).filter(|model| !model.is_empty()),
             tokens,
             estimate_reason: estimate.map(Estimate::label),
@@ -191,7 +192,7 @@ impl Meter {
         entry.add_usage(usage, self.charges.iter().filter_map(named));
     }
 
-    fn tokens(&self, ending: ExchangeEnd) -> (LlmTokens, Option<Estimate>) {
+    fn tokens_to_charge(&self, ending: ExchangeEnd) -> (LlmTokens, Option<Estimate>) {
         let observed = self.scanner.observed();
         if let Some(tokens) = observed.reported_tokens(ending == ExchangeEnd::Complete) {
             return (tokens, None);
@@ -203,11 +204,11 @@ impl Meter {
             // Providers do not bill an error without output, whatever its status.
             _ if observed.has_error && observed.text_bytes == 0 => return (LlmTokens::default(), None),
             _ if observed.has_error => Estimate::Aborted,
-            (ExchangeEnd::NotServed, _) => return (LlmTokens::default(), None),
-            _ if self.is_compressed => Estimate::Compressed,
+            (ExchangeEnd::ModelNotReached, _) => return (LlmTokens::default(), None),
+            _ if self.is_response_compressed => Estimate::Compressed,
             (ExchangeEnd::Interrupted(reason), _) => reason,
             (ExchangeEnd::Complete, _) if observed.is_truncated() => Estimate::Aborted,
-            (ExchangeEnd::Complete, _) if self.only_counts_tokens && observed.text_bytes == 0 => {
+            (ExchangeEnd::Complete, _) if self.is_token_count_request && observed.text_bytes == 0 => {
                 return (LlmTokens::default(), None);
             }
             (ExchangeEnd::Complete, _) => Estimate::Missing,
@@ -223,7 +224,7 @@ mod tests {
     /// The rest of the kibibyte allows for the allocator's rounding.
     #[test]
     fn a_meter_with_two_rules_takes_less_than_a_kibibyte() {
-        let bytes = size_of::<Meter>() + 2 * size_of::<RuleCharge>();
+        let bytes = size_of::<ResponseCostMeter>() + 2 * size_of::<RuleCharge>();
         assert!(bytes <= 850, "{bytes}");
     }
 }

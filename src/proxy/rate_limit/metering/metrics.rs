@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use http::{HeaderMap, StatusCode};
 use weir_core::decide::Rules;
-use weir_core::{RequestHits, UnixMillis};
+use weir_core::{RequestCostSources, UnixMillis};
 use weir_node::{Sharded, ShardedMap};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::EVENT_TTL;
@@ -36,12 +36,12 @@ pub(crate) struct CostCounts(ShardedMap<String, RuleCostCounts>);
 /// The counters of one rule on one worker.
 #[derive(Default)]
 pub(crate) struct RuleCostCounts {
-    cost: Count,
-    estimates: [Count; Estimate::ALL.len()],
+    total_cost: Count,
+    estimates_by_reason: [Count; Estimate::ALL.len()],
     /// The time of the last response whose cost could not be read.
     cost_unreadable_at: AtomicU64,
     /// The time of the last successful response without the cost header.
-    header_missing_at: AtomicU64,
+    cost_header_missing_at: AtomicU64,
     cost_headers_read: Count,
     price_fallbacks: Count,
     /// A model that has no configured price, and the time of its last response. It is not replaced while recent, so that the
@@ -51,13 +51,13 @@ pub(crate) struct RuleCostCounts {
 
 impl RuleCostCounts {
     pub(super) fn record_cost(&self, cost: u64, estimate: Option<Estimate>) {
-        self.cost.add(cost);
+        self.total_cost.add(cost);
         if let Some(estimate) = estimate {
-            self.estimates[estimate as usize].add(1);
+            self.estimates_by_reason[estimate as usize].add(1);
         }
     }
 
-    pub(super) fn record_unreadable(&self) {
+    pub(super) fn record_unreadable_cost(&self) {
         self.cost_unreadable_at.store(wall_clock().0, Relaxed);
     }
 
@@ -79,7 +79,7 @@ impl RuleCostCounts {
     pub(crate) fn record_header_cost(
         &self,
         cost: u64,
-        hits: &RequestHits,
+        hits: &RequestCostSources,
         response: Option<(StatusCode, &HeaderMap)>,
     ) {
         let Some((status, headers)) = response else {
@@ -92,13 +92,13 @@ impl RuleCostCounts {
             // `hits.statuses` excludes the response.
             None
         } else if hits.response_header.iter().any(|name| headers.contains_key(name)) {
-            self.record_unreadable();
+            self.record_unreadable_cost();
             Some(Estimate::Invalid)
         } else if status == StatusCode::GATEWAY_TIMEOUT {
             Some(Estimate::Timeout)
         } else {
             if status.is_success() {
-                self.header_missing_at.store(wall_clock().0, Relaxed);
+                self.cost_header_missing_at.store(wall_clock().0, Relaxed);
             }
             Some(Estimate::Missing)
         };
@@ -112,7 +112,7 @@ impl CostCounts {
     }
 
     /// Removes the counters of rules that are not in `rules`.
-    pub(super) fn retain(&self, rules: &Rules) {
+    pub(super) fn retain_rules(&self, rules: &Rules) {
         let names: HashSet<_> = rules.iter().map(|(_, rule)| &rule.name).collect();
         self.0.retain(|name| names.contains(name));
     }
@@ -121,12 +121,12 @@ impl CostCounts {
         self.0.get_or_create(rule)
     }
 
-    pub(crate) fn costs(&self) -> Vec<(String, u64)> {
-        self.sums(|shard| &shard.cost)
+    pub(crate) fn total_cost_by_rule(&self) -> Vec<(String, u64)> {
+        self.sum_by_rule(|shard| &shard.total_cost)
     }
 
     pub(crate) fn price_fallbacks(&self) -> Vec<(String, u64)> {
-        self.sums(|shard| &shard.price_fallbacks)
+        self.sum_by_rule(|shard| &shard.price_fallbacks)
     }
 
     /// Returns models that recently paid a fallback price: at most one for each rule and worker.
@@ -142,27 +142,29 @@ impl CostCounts {
         };
         let models = self
             .0
-            .read(|_, shards| shards.filter_map(recent).collect::<Vec<_>>());
+            .map_shards_per_key(|_, shards| shards.filter_map(recent).collect::<Vec<_>>());
         models.into_iter().flatten().collect()
     }
 
     /// Returns the number of estimates for each rule and reason.
-    pub(crate) fn estimates(&self) -> impl Iterator<Item = (String, &'static str, u64)> {
+    pub(crate) fn estimate_counts(&self) -> impl Iterator<Item = (String, &'static str, u64)> {
         Estimate::ALL.into_iter().enumerate().flat_map(|(at, reason)| {
-            let sums = self.sums(|shard| &shard.estimates[at]).into_iter();
+            let sums = self
+                .sum_by_rule(|shard| &shard.estimates_by_reason[at])
+                .into_iter();
             sums.map(move |(rule, count)| (rule, reason.label(), count))
         })
     }
 
     /// Returns the rules that recently could not read a cost. An upstream may omit its cost header for ordinary requests, so a missing
     /// header counts only if none was ever read.
-    pub(crate) fn unreadable_rules(&self, now: UnixMillis) -> Vec<String> {
+    pub(crate) fn rules_with_unreadable_cost(&self, now: UnixMillis) -> Vec<String> {
         let is_recent = |at: &AtomicU64| UnixMillis(at.load(Relaxed)).plus(EVENT_TTL) > now;
-        let rules = self.0.read(|rule, shards| {
+        let rules = self.0.map_shards_per_key(|rule, shards| {
             let (mut is_unreadable, mut is_missing, mut was_read) = (false, false, false);
             for shard in shards {
                 is_unreadable |= is_recent(&shard.cost_unreadable_at);
-                is_missing |= is_recent(&shard.header_missing_at);
+                is_missing |= is_recent(&shard.cost_header_missing_at);
                 was_read |= shard.cost_headers_read.get() > 0;
             }
             (is_unreadable || (is_missing && !was_read)).then(|| rule.clone())
@@ -170,8 +172,8 @@ impl CostCounts {
         rules.into_iter().flatten().collect()
     }
 
-    fn sums(&self, count: impl Fn(&RuleCostCounts) -> &Count) -> Vec<(String, u64)> {
-        self.0.read(|rule, shards| {
+    fn sum_by_rule(&self, count: impl Fn(&RuleCostCounts) -> &Count) -> Vec<(String, u64)> {
+        self.0.map_shards_per_key(|rule, shards| {
             let counts = shards.map(|shard| count(shard).get());
             (rule.clone(), counts.fold(0, u64::wrapping_add))
         })

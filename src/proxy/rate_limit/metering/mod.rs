@@ -14,12 +14,12 @@ use weir_core::TokenCost;
 use weir_core::decide::Rules;
 use weir_node::{Decider, Sharded};
 
-pub(crate) use meter::{ExchangeEnd, Meter};
+pub(crate) use meter::{ExchangeEnd, ResponseCostMeter};
 pub(crate) use metrics::{CostCounts, Estimate, RuleCostCounts};
 
 /// The rules whose costs come from responses, sorted by rule index. A long response retains only this, not the whole
 /// configuration.
-pub(crate) struct Metering {
+pub(crate) struct MeteredRules {
     decider: Decider,
     rules: Vec<(usize, MeteredRule)>,
 }
@@ -31,17 +31,17 @@ struct MeteredRule {
     counts: Arc<Sharded<RuleCostCounts>>,
 }
 
-impl Metering {
+impl MeteredRules {
     pub(crate) fn new(
         rules: &Rules,
         definitions: &[RuleDefinition],
         decider: Decider,
         counts: &CostCounts,
     ) -> Self {
-        counts.retain(rules);
+        counts.retain_rules(rules);
         let by_name: HashMap<_, _> = definitions.iter().map(|rule| (&rule.name, rule)).collect();
         let metered = rules.iter().filter_map(|(rule_index, rule)| {
-            let usage = by_name.get(&rule.name).and_then(|it| it.token_cost.as_ref());
+            let usage = by_name.get(&rule.name).and_then(|it| it.llm_token_cost.as_ref());
             let header = &rule.options.hits.response_header;
             let metered = (usage.is_some() || header.is_some()).then(|| MeteredRule {
                 name: rule.name.clone(),
@@ -55,7 +55,7 @@ impl Metering {
     }
 
     /// Returns whether the rule at `rule_index` has `hits.usage`.
-    pub(crate) fn reads_usage(&self, rule_index: usize) -> bool {
+    pub(crate) fn reads_llm_usage(&self, rule_index: usize) -> bool {
         self.rule(rule_index)
             .is_some_and(|rule| rule.token_cost.is_some())
     }
@@ -67,7 +67,7 @@ impl Metering {
     }
 
     /// Returns the counters of `worker` for the rule at `rule_index`, if its cost is reported.
-    pub(crate) fn counts(&self, rule_index: usize, worker: usize) -> Option<&RuleCostCounts> {
+    pub(crate) fn worker_cost_counts(&self, rule_index: usize, worker: usize) -> Option<&RuleCostCounts> {
         self.rule(rule_index)?.counts.shard(worker)
     }
 

@@ -10,15 +10,15 @@ const EVENT_BYTES_MAX: usize = 16 << 10;
 /// Removes the usage event from a stream. It buffers each event until that ends or contains a choice. Clients cannot use an
 /// incomplete event, so this adds no delay.
 #[derive(Default)]
-pub struct UsageFilter {
+pub struct UsageEventFilter {
     pending_event: Vec<u8>,
     /// Whether part of the current event has already been forwarded.
-    is_forwarding: bool,
+    is_event_partly_forwarded: bool,
     /// If the last byte ended an event, whether that event was removed.
     last_event_removed: Option<bool>,
 }
 
-impl UsageFilter {
+impl UsageEventFilter {
     /// Feeds `bytes` to `scanner`, and returns the bytes for the client. `is_last` releases an incomplete event.
     pub fn filter(&mut self, scanner: &mut UsageScanner, mut bytes: &[u8], is_last: bool) -> Bytes {
         let mut output = std::mem::take(&mut self.pending_event);
@@ -30,17 +30,17 @@ impl UsageFilter {
             let (rest, event) = scanner.scan_line(bytes);
             output.extend_from_slice(&bytes[..bytes.len() - rest.len()]);
             bytes = rest;
-            let is_removed = event.map(|event| event.has_only_usage() && !self.is_forwarding);
+            let is_removed = event.map(|event| event.has_only_usage() && !self.is_event_partly_forwarded);
             // The line feed of a final CRLF is removed or kept together with its event.
             self.last_event_removed = is_removed.or(self.last_event_removed.filter(|_| ends_line));
-            self.is_forwarding = self.last_event_removed.is_none()
-                && (self.is_forwarding
+            self.is_event_partly_forwarded = self.last_event_removed.is_none()
+                && (self.is_event_partly_forwarded
                     || scanner.json.document.has_output
                     || scanner.framing == Framing::Json
                     || output.len() - undecided > EVENT_BYTES_MAX);
             if self.last_event_removed == Some(true) {
                 output.truncate(undecided);
-            } else if self.last_event_removed.is_some() || self.is_forwarding {
+            } else if self.last_event_removed.is_some() || self.is_event_partly_forwarded {
                 undecided = output.len();
             }
         }

@@ -14,11 +14,11 @@ pub(super) struct JsonScanner {
     scopes: [JsonScope; 5],
     depth: u8,
     /// The number of other containers that are open inside the innermost scope.
-    ignored_depth: u32,
+    ignored_nesting_depth: u32,
     /// The meaning of the current value; `None` before a colon and in arrays.
     role: Option<ValueRole>,
     /// The current key, or the current value if it is needed.
-    token: ShortText,
+    current_token: ShortText,
     is_whole_body: bool,
     pub(super) document: DocumentSummary,
 }
@@ -27,7 +27,7 @@ pub(super) struct JsonScanner {
 #[derive(Clone, Copy, Default)]
 pub(super) struct DocumentSummary {
     has_usage: bool,
-    has_text: bool,
+    has_generated_text: bool,
     /// Whether the document has a choice, even an empty one, or an error.
     pub(super) has_output: bool,
     is_last_event: bool,
@@ -51,7 +51,7 @@ enum State {
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum JsonScope {
     #[default]
-    Outside,
+    OutsideDocument,
     Root,
     /// The message of Anthropic's `message_start` event.
     Message,
@@ -59,12 +59,12 @@ enum JsonScope {
     Response,
     /// The block of Anthropic's `content_block_start` event, and the model that takes over in a `fallback` block.
     ContentBlock,
-    Fallback,
+    FallbackModel,
     Usage,
-    InputDetails,
+    InputTokenDetails,
     /// The array `usage.iterations`, and one of its objects.
-    Iterations,
-    Iteration,
+    UsageIterations,
+    UsageIteration,
     /// Contains generated text, at any depth.
     Output,
 }
@@ -77,7 +77,7 @@ enum ValueRole {
     Error,
     FinishReason,
     Count(UsageField),
-    Text,
+    GeneratedText,
     /// Text in the Responses API, and a container of text in Anthropic's.
     Delta,
     Container(JsonScope),
@@ -93,9 +93,9 @@ impl JsonScanner {
     }
 
     /// Abandons the current document, and returns its contents.
-    pub(super) fn reset(&mut self) -> DocumentSummary {
-        (self.state, self.depth, self.ignored_depth, self.role) = (State::Structure, 0, 0, None);
-        self.token.clear();
+    pub(super) fn take_summary_and_reset(&mut self) -> DocumentSummary {
+        (self.state, self.depth, self.ignored_nesting_depth, self.role) = (State::Structure, 0, 0, None);
+        self.current_token.clear();
         std::mem::take(&mut self.document)
     }
 
@@ -113,18 +113,18 @@ impl JsonScanner {
 
     fn scope(&self) -> JsonScope {
         let innermost = usize::from(self.depth).checked_sub(1);
-        innermost.map_or(JsonScope::Outside, |at| self.scopes[at])
+        innermost.map_or(JsonScope::OutsideDocument, |at| self.scopes[at])
     }
 
     fn scan_structure(&mut self, byte: u8, observed: &mut ObservedUsage) {
         match byte {
             b'"' => {
-                self.token.clear();
+                self.current_token.clear();
                 self.state = State::String { is_escaped: false };
             }
             b':' => {
                 self.role = Some(self.role_of_key());
-                self.token.clear();
+                self.current_token.clear();
             }
             b',' => self.end_value(observed),
             b'{' | b'[' => self.open_container(byte == b'{', observed),
@@ -134,7 +134,7 @@ impl JsonScanner {
             }
             b' ' | b'\t' | b'\r' | b'\n' => {}
             _ if self.depth == 0 || matches!(self.role, Some(ValueRole::Count(_))) => {
-                self.token.push(&[byte]);
+                self.current_token.push(&[byte]);
             }
             _ => {}
         }
@@ -155,10 +155,10 @@ impl JsonScanner {
 
     fn record_content(&mut self, bytes: &[u8], observed: &mut ObservedUsage) {
         match self.role {
-            None | Some(ValueRole::Model | ValueRole::EventType) => self.token.push(bytes),
-            Some(ValueRole::Text | ValueRole::Delta) => {
+            None | Some(ValueRole::Model | ValueRole::EventType) => self.current_token.push(bytes),
+            Some(ValueRole::GeneratedText | ValueRole::Delta) => {
                 observed.text_bytes += bytes.len() as u64;
-                self.document.has_text |= !bytes.is_empty();
+                self.document.has_generated_text |= !bytes.is_empty();
             }
             Some(ValueRole::Error) if !bytes.is_empty() => self.record_error(observed),
             Some(ValueRole::FinishReason) => observed.has_finish_reason |= !bytes.is_empty(),
@@ -173,18 +173,20 @@ impl JsonScanner {
     fn end_string(&mut self, observed: &mut ObservedUsage) {
         self.state = State::Structure;
         match self.role {
-            Some(ValueRole::Model) if !self.token.bytes().is_empty() => {
-                match observed.iterations.last_mut() {
-                    Some(iteration) if self.scope() == JsonScope::Iteration => iteration.model = self.token,
-                    _ => observed.model = self.token,
+            Some(ValueRole::Model) if !self.current_token.bytes().is_empty() => {
+                match observed.model_runs.last_mut() {
+                    Some(iteration) if self.scope() == JsonScope::UsageIteration => {
+                        iteration.model = self.current_token;
+                    }
+                    _ => observed.model = self.current_token,
                 }
             }
             Some(ValueRole::EventType) => {
-                if matches!(self.token.bytes(), b"error" | b"response.failed") {
+                if matches!(self.current_token.bytes(), b"error" | b"response.failed") {
                     self.record_error(observed);
                 }
                 self.document.is_last_event = matches!(
-                    self.token.bytes(),
+                    self.current_token.bytes(),
                     b"message_stop" | b"response.completed" | b"response.incomplete" | b"response.failed"
                 );
             }
@@ -194,15 +196,15 @@ impl JsonScanner {
 
     fn end_value(&mut self, observed: &mut ObservedUsage) {
         if let Some(ValueRole::Count(field)) = self.role.take()
-            && let Some(parse_count) = parse_count(self.token.bytes())
+            && let Some(parse_count) = parse_count(self.current_token.bytes())
         {
-            if self.scope() == JsonScope::Iteration
-                && let Some(iteration) = observed.iterations.last_mut()
+            if self.scope() == JsonScope::UsageIteration
+                && let Some(iteration) = observed.model_runs.last_mut()
             {
                 let sum = &mut iteration.token_counts[field as usize];
                 *sum = sum.saturating_add(parse_count);
             } else {
-                observed.set(field, parse_count);
+                observed.set_token_count(field, parse_count);
             }
         }
     }
@@ -213,15 +215,18 @@ impl JsonScanner {
             self.record_error(observed);
         }
         let scope = match self.role.take() {
-            _ if self.depth == 0 && self.ignored_depth == 0 && is_object => JsonScope::Root,
+            _ if self.depth == 0 && self.ignored_nesting_depth == 0 && is_object => JsonScope::Root,
             Some(ValueRole::Delta | ValueRole::Container(JsonScope::Output)) => JsonScope::Output,
-            Some(ValueRole::Container(scope)) if is_object != (scope == JsonScope::Iterations) => scope,
-            None if is_object && self.ignored_depth == 0 && self.scope() == JsonScope::Iterations => {
-                JsonScope::Iteration
+            Some(ValueRole::Container(scope)) if is_object != (scope == JsonScope::UsageIterations) => scope,
+            None if is_object
+                && self.ignored_nesting_depth == 0
+                && self.scope() == JsonScope::UsageIterations =>
+            {
+                JsonScope::UsageIteration
             }
             _ => {
-                self.ignored_depth = self.ignored_depth.saturating_add(1);
-                return self.token.clear();
+                self.ignored_nesting_depth = self.ignored_nesting_depth.saturating_add(1);
+                return self.current_token.clear();
             }
         };
         if scope == JsonScope::Root {
@@ -230,10 +235,10 @@ impl JsonScanner {
         } else if scope == JsonScope::Usage {
             self.document.has_usage = true;
             observed.is_provisional = self.scope() == JsonScope::Message;
-        } else if scope == JsonScope::Iterations {
-            observed.iterations.clear();
-        } else if scope == JsonScope::Iteration {
-            observed.begin_iteration();
+        } else if scope == JsonScope::UsageIterations {
+            observed.model_runs.clear();
+        } else if scope == JsonScope::UsageIteration {
+            observed.begin_model_run();
         }
         if let Some(slot) = self.scopes.get_mut(usize::from(self.depth)) {
             *slot = scope;
@@ -242,16 +247,16 @@ impl JsonScanner {
     }
 
     fn close_container(&mut self, observed: &mut ObservedUsage) {
-        if self.ignored_depth > 0 {
-            self.ignored_depth -= 1;
+        if self.ignored_nesting_depth > 0 {
+            self.ignored_nesting_depth -= 1;
             // OpenAI's chat streams end with `[DONE]`.
-            if self.depth == 0 && self.token.bytes() == b"DONE" {
+            if self.depth == 0 && self.current_token.bytes() == b"DONE" {
                 observed.position = BodyPosition::End;
             }
             return;
         }
         if self.depth == 1 {
-            observed.is_provisional |= self.document.has_text && !self.document.has_usage;
+            observed.is_provisional |= self.document.has_generated_text && !self.document.has_usage;
             observed.position = match self.is_whole_body || self.document.is_last_event {
                 true => BodyPosition::End,
                 false => BodyPosition::BetweenDocuments,
@@ -262,39 +267,45 @@ impl JsonScanner {
 
     fn role_of_key(&self) -> ValueRole {
         use JsonScope::{
-            ContentBlock, Fallback, InputDetails, Iteration, Iterations, Message, Output, Response, Root,
-            Usage,
+            ContentBlock, FallbackModel, InputTokenDetails, Message, Output, Response, Root, Usage,
+            UsageIteration, UsageIterations,
         };
-        match (self.scope(), self.token.bytes()) {
+        match (self.scope(), self.current_token.bytes()) {
             (
                 Output,
                 b"content" | b"text" | b"thinking" | b"reasoning" | b"reasoning_content" | b"refusal"
                 | b"arguments" | b"partial_json",
-            ) => ValueRole::Text,
+            ) => ValueRole::GeneratedText,
             (Output, b"finish_reason") => ValueRole::FinishReason,
-            _ if self.ignored_depth > 0 => ValueRole::Ignored,
-            (Root | Message | Response | Fallback | Iteration, b"model") => ValueRole::Model,
+            _ if self.ignored_nesting_depth > 0 => ValueRole::Ignored,
+            (Root | Message | Response | FallbackModel | UsageIteration, b"model") => ValueRole::Model,
             (Root | Message | Response, b"usage") => ValueRole::Container(Usage),
             (Root, b"type") => ValueRole::EventType,
             (Root, b"error") => ValueRole::Error,
             (Root, b"content_block") => ValueRole::Container(ContentBlock),
-            (ContentBlock, b"to") => ValueRole::Container(Fallback),
+            (ContentBlock, b"to") => ValueRole::Container(FallbackModel),
             (Root, b"message") => ValueRole::Container(Message),
             (Root, b"response") => ValueRole::Container(Response),
             (Root, b"delta") => ValueRole::Delta,
             (Root, b"choices" | b"content" | b"output") => ValueRole::Container(Output),
             (Usage, b"prompt_tokens") => ValueRole::Count(UsageField::Prompt),
-            (Usage | Iteration, b"input_tokens") => ValueRole::Count(UsageField::Input),
-            (Usage | Iteration, b"completion_tokens" | b"output_tokens") => {
+            (Usage | UsageIteration, b"input_tokens") => ValueRole::Count(UsageField::Input),
+            (Usage | UsageIteration, b"completion_tokens" | b"output_tokens") => {
                 ValueRole::Count(UsageField::Output)
             }
-            (Usage | Iteration, b"cache_read_input_tokens") => ValueRole::Count(UsageField::CacheRead),
-            (Usage | Iteration, b"cache_creation_input_tokens") => ValueRole::Count(UsageField::CacheWrite),
+            (Usage | UsageIteration, b"cache_read_input_tokens") => ValueRole::Count(UsageField::CacheRead),
+            (Usage | UsageIteration, b"cache_creation_input_tokens") => {
+                ValueRole::Count(UsageField::CacheWrite)
+            }
             (Usage, b"total_tokens") => ValueRole::Count(UsageField::Total),
-            (Usage, b"iterations") => ValueRole::Container(Iterations),
-            (Usage, b"prompt_tokens_details" | b"input_tokens_details") => ValueRole::Container(InputDetails),
-            (InputDetails, b"cached_tokens") => ValueRole::Count(UsageField::CacheReadInInput),
-            (InputDetails, b"cache_write_tokens") => ValueRole::Count(UsageField::CacheWriteInInput),
+            (Usage, b"iterations") => ValueRole::Container(UsageIterations),
+            (Usage, b"prompt_tokens_details" | b"input_tokens_details") => {
+                ValueRole::Container(InputTokenDetails)
+            }
+            (InputTokenDetails, b"cached_tokens") => ValueRole::Count(UsageField::CacheReadIncludedInInput),
+            (InputTokenDetails, b"cache_write_tokens") => {
+                ValueRole::Count(UsageField::CacheWriteIncludedInInput)
+            }
             _ => ValueRole::Ignored,
         }
     }

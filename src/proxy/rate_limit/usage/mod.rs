@@ -20,7 +20,7 @@ mod string;
 #[cfg(test)]
 mod tests;
 
-pub use filter::UsageFilter;
+pub use filter::UsageEventFilter;
 use json::{DocumentSummary, JsonScanner};
 pub use observed::{BodyPosition, ModelRun, ObservedUsage, ShortText, UsageField};
 pub use request::{BodyEdit, LlmRequest, LlmRequestError};
@@ -43,9 +43,9 @@ enum Framing {
     Unknown,
     Json,
     /// At the start of a line, of which this many bytes match [`SSE_DATA_PREFIX`].
-    FieldName(u8),
-    Data,
-    OtherLine,
+    SseFieldName(u8),
+    SseData,
+    SseOtherLine,
     /// A line feed now belongs to the previous line.
     AfterCarriageReturn,
 }
@@ -81,28 +81,28 @@ impl UsageScanner {
                 self.json = JsonScanner::for_whole_body();
                 (Framing::Json, bytes)
             }
-            (Framing::AfterCarriageReturn, b'\n') => (Framing::FieldName(0), rest),
-            (Framing::Unknown | Framing::AfterCarriageReturn, _) => (Framing::FieldName(0), bytes),
+            (Framing::AfterCarriageReturn, b'\n') => (Framing::SseFieldName(0), rest),
+            (Framing::Unknown | Framing::AfterCarriageReturn, _) => (Framing::SseFieldName(0), bytes),
             (line, b'\n' | b'\r') => {
                 // An empty line ends the event, so a malformed one does not affect the next.
-                event = (line == Framing::FieldName(0)).then(|| self.json.reset());
+                event = (line == Framing::SseFieldName(0)).then(|| self.json.take_summary_and_reset());
                 match byte {
                     b'\r' => (Framing::AfterCarriageReturn, rest),
-                    _ => (Framing::FieldName(0), rest),
+                    _ => (Framing::SseFieldName(0), rest),
                 }
             }
-            (Framing::FieldName(0), _) if bytes.starts_with(SSE_DATA_PREFIX) => {
-                (Framing::Data, &bytes[SSE_DATA_PREFIX.len()..])
+            (Framing::SseFieldName(0), _) if bytes.starts_with(SSE_DATA_PREFIX) => {
+                (Framing::SseData, &bytes[SSE_DATA_PREFIX.len()..])
             }
-            (Framing::FieldName(matched), _) => match SSE_DATA_PREFIX.get(usize::from(matched)..) {
-                Some([last]) if *last == byte => (Framing::Data, rest),
-                Some([next, ..]) if *next == byte => (Framing::FieldName(matched + 1), rest),
-                _ => (Framing::OtherLine, rest),
+            (Framing::SseFieldName(matched), _) => match SSE_DATA_PREFIX.get(usize::from(matched)..) {
+                Some([last]) if *last == byte => (Framing::SseData, rest),
+                Some([next, ..]) if *next == byte => (Framing::SseFieldName(matched + 1), rest),
+                _ => (Framing::SseOtherLine, rest),
             },
-            (line @ (Framing::Data | Framing::OtherLine), _) => {
+            (line @ (Framing::SseData | Framing::SseOtherLine), _) => {
                 let (content, rest) =
                     bytes.split_at(memchr::memchr2(b'\n', b'\r', bytes).unwrap_or(bytes.len()));
-                if line == Framing::Data {
+                if line == Framing::SseData {
                     self.json.feed(content, &mut self.observed);
                 }
                 (line, rest)

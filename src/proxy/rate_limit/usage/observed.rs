@@ -7,7 +7,7 @@ use weir_core::{LlmTokens, TokenCost};
 /// The typical number of bytes per token in English text and code.
 const BYTES_PER_TOKEN: u64 = 4;
 /// The maximum iterations tracked, which exceeds any server-side tool loop. Further iterations are added to the last one.
-const ITERATIONS_MAX: usize = 256;
+const MODEL_RUNS_MAX: usize = 256;
 
 /// The values found in a response. Streams report cumulative counts, so a later value replaces an earlier one, unless it is zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct ObservedUsage {
     pub token_counts: [Option<u32>; 8],
     /// The entries of Anthropic's `usage.iterations`. No other field reports the tokens of compactions, advisors and models
     /// that declined.
-    pub iterations: Vec<ModelRun>,
+    pub model_runs: Vec<ModelRun>,
     /// The model's name with its JSON escapes.
     pub model: ShortText,
     /// The size of the generated text, as encoded.
@@ -52,9 +52,9 @@ pub enum UsageField {
     /// Anthropic's cache writes, in addition to `input_tokens`.
     CacheWrite,
     /// OpenAI's cache reads, which are part of the input.
-    CacheReadInInput,
+    CacheReadIncludedInInput,
     /// OpenAI's cache writes, which are part of the input.
-    CacheWriteInInput,
+    CacheWriteIncludedInInput,
     /// `prompt_tokens`, which includes all cached input.
     Prompt,
     /// `total_tokens`. Some servers report reasoning only here.
@@ -76,7 +76,7 @@ pub enum BodyPosition {
 /// The first bytes of a text, stored inline.
 #[derive(Clone, Copy)]
 pub struct ShortText {
-    bytes: [u8; TokenCost::MODEL_BYTES_MAX],
+    bytes: [u8; TokenCost::MODEL_NAME_BYTES_MAX],
     length: u8,
 }
 
@@ -99,14 +99,14 @@ impl ObservedUsage {
     }
 
     /// Records a count. Servers write zero for counts that they do not repeat, and under the names of other APIs.
-    pub(super) fn set(&mut self, field: UsageField, count: u32) {
+    pub(super) fn set_token_count(&mut self, field: UsageField, count: u32) {
         let known = &mut self.token_counts[field as usize];
         *known = known.filter(|_| count == 0).or(Some(count));
     }
 
-    pub(super) fn begin_iteration(&mut self) {
-        if self.iterations.len() < ITERATIONS_MAX {
-            self.iterations.push(ModelRun::default());
+    pub(super) fn begin_model_run(&mut self) {
+        if self.model_runs.len() < MODEL_RUNS_MAX {
+            self.model_runs.push(ModelRun::default());
         }
     }
 
@@ -114,7 +114,7 @@ impl ObservedUsage {
     #[must_use]
     pub fn tokens_by_model(&self, mut total: LlmTokens) -> Vec<(String, LlmTokens)> {
         let mut parts = Vec::new();
-        for iteration in self.iterations.iter().filter(|one| !one.model.bytes().is_empty()) {
+        for iteration in self.model_runs.iter().filter(|one| !one.model.bytes().is_empty()) {
             let take = |left: &mut u64, field: UsageField| {
                 let count = u64::from(iteration.token_counts[field as usize]).min(*left);
                 *left -= count;
@@ -126,7 +126,7 @@ impl ObservedUsage {
                 cache_write: take(&mut total.cache_write, UsageField::CacheWrite),
                 output: take(&mut total.output, UsageField::Output),
             };
-            parts.push((iteration.model.decoded(), tokens));
+            parts.push((iteration.model.unescaped(), tokens));
         }
         parts.push((self.model(), total));
         parts.retain(|(_, tokens)| *tokens != LlmTokens::default());
@@ -156,7 +156,7 @@ impl ObservedUsage {
     /// Returns the model's name, which is empty if the response has none.
     #[must_use]
     pub fn model(&self) -> String {
-        self.model.decoded()
+        self.model.unescaped()
     }
 
     fn count(&self, field: UsageField) -> Option<u64> {
@@ -165,8 +165,8 @@ impl ObservedUsage {
 
     fn tokens_so_far(&self) -> Option<LlmTokens> {
         let (read, written) = (
-            self.count(UsageField::CacheReadInInput),
-            self.count(UsageField::CacheWriteInInput),
+            self.count(UsageField::CacheReadIncludedInInput),
+            self.count(UsageField::CacheWriteIncludedInInput),
         );
         // A proxy that translates between the APIs may report the same tokens under both names.
         let cache_read = read.max(self.count(UsageField::CacheRead)).unwrap_or(0);
@@ -192,7 +192,7 @@ impl ObservedUsage {
                 .saturating_sub(input + cache_read + cache_write),
         );
         let summed = |field: UsageField| {
-            let counts = self.iterations.iter().map(|one| one.token_counts[field as usize]);
+            let counts = self.model_runs.iter().map(|one| one.token_counts[field as usize]);
             counts.map(u64::from).sum()
         };
         let tokens = LlmTokens {
@@ -215,7 +215,7 @@ impl ShortText {
         self.length += added as u8;
     }
 
-    fn decoded(&self) -> String {
+    fn unescaped(&self) -> String {
         let written = String::from_utf8_lossy(self.bytes());
         serde_json::from_str(&format!("\"{written}\"")).unwrap_or_else(|_| written.into_owned())
     }

@@ -3,8 +3,8 @@
 use serde_json::{Map, Value};
 
 use super::{
-    BodyPosition, LlmRequest, LlmRequestError, ModelRun, ObservedUsage, ShortText, UsageField, UsageFilter,
-    UsageScanner,
+    BodyPosition, LlmRequest, LlmRequestError, ModelRun, ObservedUsage, ShortText, UsageEventFilter,
+    UsageField, UsageScanner,
 };
 
 type Object = Map<String, Value>;
@@ -20,8 +20,9 @@ pub(crate) fn scan(body: &[u8], part_bytes: usize) -> ObservedUsage {
 }
 
 /// Returns the bytes of `body` that pass the filter in parts of `part_bytes`.
-pub(crate) fn filter(body: &[u8], part_bytes: usize) -> Vec<u8> {
-    let (mut filter, mut scanner, mut passed) = (UsageFilter::default(), UsageScanner::default(), Vec::new());
+pub(crate) fn filter_events_in_parts(body: &[u8], part_bytes: usize) -> Vec<u8> {
+    let (mut filter, mut scanner, mut passed) =
+        (UsageEventFilter::default(), UsageScanner::default(), Vec::new());
     for part in body.chunks(part_bytes.max(1)) {
         passed.extend(filter.filter(&mut scanner, part, false));
     }
@@ -32,7 +33,7 @@ pub(crate) fn filter(body: &[u8], part_bytes: usize) -> Vec<u8> {
 
 /// Asserts that the request scanner accepts the syntax of a valid `body`, finds the same values as `serde_json`, and changes
 /// only `include_usage`.
-pub(crate) fn assert_request_agreement(body: &[u8]) {
+pub(crate) fn assert_request_matches_serde(body: &[u8]) {
     let (call, Ok(Value::Object(tree))) = (LlmRequest::scan(body), serde_json::from_slice(body)) else {
         return;
     };
@@ -48,10 +49,10 @@ pub(crate) fn assert_request_agreement(body: &[u8]) {
         "{text}"
     );
     let has_fallbacks = !tree["models"].is_null() || !tree["fallbacks"].is_null();
-    assert_eq!(call.fallback_field.is_some(), has_fallbacks, "{text}");
+    assert_eq!(call.model_fallback_field.is_some(), has_fallbacks, "{text}");
     let needs_edit = tree["stream"] == true && tree["stream_options"]["include_usage"] != true;
-    assert_eq!(call.usage_edit.is_some(), needs_edit, "{text}");
-    if let Some(edit) = call.usage_edit {
+    assert_eq!(call.include_usage_edit.is_some(), needs_edit, "{text}");
+    if let Some(edit) = call.include_usage_edit {
         let edited = [
             &body[..edit.range.start],
             edit.text.as_bytes(),
@@ -61,7 +62,7 @@ pub(crate) fn assert_request_agreement(body: &[u8]) {
         tree["stream_options"]["include_usage"] = true.into();
         assert_eq!(serde_json::from_slice(&edited).ok(), Some(tree), "{text}");
         assert_eq!(
-            LlmRequest::scan(&edited).map(|call| call.usage_edit),
+            LlmRequest::scan(&edited).map(|call| call.include_usage_edit),
             Ok(None),
             "{text}"
         );
@@ -69,7 +70,7 @@ pub(crate) fn assert_request_agreement(body: &[u8]) {
 }
 
 /// Asserts that the scanner agrees with `serde_json`, for each of `documents` as a body and for all of them as a stream.
-pub(crate) fn assert_agreement(documents: &[Object], part_bytes: usize) {
+pub(crate) fn assert_scanner_matches_serde(documents: &[Object], part_bytes: usize) {
     let mut streams = [
         ("\n", String::new()),
         ("\r\n", String::new()),
@@ -79,12 +80,12 @@ pub(crate) fn assert_agreement(documents: &[Object], part_bytes: usize) {
     for document in documents {
         let tree = Value::Object(document.clone());
         let mut alone = ObservedUsage::default();
-        read(document, &mut alone);
+        read_document_usage(document, &mut alone);
         alone.position = BodyPosition::End;
         for body in [format!("{tree}"), format!("\n {tree:#}\n")] {
             assert_eq!(scan(body.as_bytes(), part_bytes), alone, "{body}");
         }
-        read(document, &mut expected);
+        read_document_usage(document, &mut expected);
         for (newline, stream) in &mut streams {
             let lines = if *newline == "\n" {
                 format!("{tree}")
@@ -101,7 +102,7 @@ pub(crate) fn assert_agreement(documents: &[Object], part_bytes: usize) {
     }
 }
 
-fn read(document: &Object, observed: &mut ObservedUsage) {
+fn read_document_usage(document: &Object, observed: &mut ObservedUsage) {
     let (mut text_bytes, mut has_usage) = (0, false);
     for (key, value) in document {
         match (key.as_str(), value) {
@@ -110,7 +111,7 @@ fn read(document: &Object, observed: &mut ObservedUsage) {
                     has_usage |= read_member(inner_key, value, key == "message", observed);
                 }
             }
-            ("delta", Value::String(_)) => text_bytes += encoded(value).len(),
+            ("delta", Value::String(_)) => text_bytes += json_escape(value).len(),
             ("delta" | "choices" | "content" | "output", _) => {
                 text_bytes += count_text_bytes(value);
                 observed.has_finish_reason |= has_finish_reason(value);
@@ -141,8 +142,8 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
     observed.is_provisional = is_in_message;
     let mut set = |field: UsageField, value: &Value| {
         let known = &mut observed.token_counts[field as usize];
-        if count(value).is_some_and(|count| count > 0 || known.is_none()) {
-            *known = count(value);
+        if parse_token_count(value).is_some_and(|count| count > 0 || known.is_none()) {
+            *known = parse_token_count(value);
         }
     };
     for (key, value) in usage {
@@ -154,8 +155,11 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
             "cache_read_input_tokens" => set(UsageField::CacheRead, value),
             "cache_creation_input_tokens" => set(UsageField::CacheWrite, value),
             "prompt_tokens_details" | "input_tokens_details" => {
-                set(UsageField::CacheReadInInput, &value["cached_tokens"]);
-                set(UsageField::CacheWriteInInput, &value["cache_write_tokens"]);
+                set(UsageField::CacheReadIncludedInInput, &value["cached_tokens"]);
+                set(
+                    UsageField::CacheWriteIncludedInInput,
+                    &value["cache_write_tokens"],
+                );
             }
             _ => {}
         }
@@ -164,7 +168,7 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
         let read = |one: &Value| {
             let sum = |keys: &[&str]| {
                 keys.iter()
-                    .filter_map(|key| count(&one[*key]))
+                    .filter_map(|key| parse_token_count(&one[*key]))
                     .fold(0, u32::saturating_add)
             };
             let counts = [
@@ -181,7 +185,7 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
             }
         };
         let objects = iterations.iter().filter(|one| one.is_object());
-        observed.iterations = objects.map(read).collect();
+        observed.model_runs = objects.map(read).collect();
     }
     true
 }
@@ -193,7 +197,7 @@ fn is_text(value: &Value) -> bool {
 fn read_model(value: &Value, model: &mut ShortText) {
     if is_text(value) {
         *model = ShortText::default();
-        model.push(encoded(value).as_bytes());
+        model.push(json_escape(value).as_bytes());
     }
 }
 
@@ -205,14 +209,14 @@ fn has_finish_reason(value: &Value) -> bool {
     }
 }
 
-fn count(value: &Value) -> Option<u32> {
+fn parse_token_count(value: &Value) -> Option<u32> {
     let number = value.as_f64().filter(|number| number.is_sign_positive())?;
     Some(number.ceil() as u32)
 }
 
 fn count_text_bytes(value: &Value) -> usize {
     let of_member = |(key, value): (&String, &Value)| match value {
-        Value::String(_) if TEXT_KEYS.split(' ').any(|text| text == key) => encoded(value).len(),
+        Value::String(_) if TEXT_KEYS.split(' ').any(|text| text == key) => json_escape(value).len(),
         _ => count_text_bytes(value),
     };
     match value {
@@ -223,7 +227,7 @@ fn count_text_bytes(value: &Value) -> usize {
 }
 
 /// Returns the JSON of a string without its quotes.
-fn encoded(string: &Value) -> String {
+fn json_escape(string: &Value) -> String {
     let json = string.to_string();
     json[1..json.len() - 1].to_owned()
 }

@@ -11,7 +11,7 @@ use thiserror::Error;
 use super::string;
 
 /// The longest model name. The ARNs of Bedrock have up to about 150 bytes.
-const MODEL_BYTES_MAX: usize = 256;
+const MODEL_NAME_BYTES_MAX: usize = 256;
 
 /// The members of a request that affect its limits.
 #[derive(Debug, PartialEq, Eq)]
@@ -19,9 +19,9 @@ pub struct LlmRequest {
     /// The requested model. Only a request with a prompt may omit it.
     pub model: Option<String>,
     /// The name of the JSON field that lets other models answer, if the request has one.
-    pub fallback_field: Option<&'static str>,
+    pub model_fallback_field: Option<&'static str>,
     /// The change that makes a chat stream report its usage. `None` if the request is not streamed or already asks for usage.
-    pub usage_edit: Option<BodyEdit>,
+    pub include_usage_edit: Option<BodyEdit>,
 }
 
 /// Replaces a range of a request body.
@@ -60,32 +60,34 @@ impl LlmRequest {
     /// # Errors
     /// The request cannot be metered, or the provider could read it differently.
     pub fn scan(body: &[u8]) -> Result<Self, LlmRequestError> {
-        let root = Object::scan(body, 0)?;
+        let root = ScannedObject::scan(body, 0)?;
         for key in ["background", "deferred"] {
             if root.is_true(key)? {
                 return Err(LlmRequestError::BackgroundJob(key));
             }
         }
-        let model = root.value("model").map(model).transpose()?;
+        let model = root.value("model").map(parse_model_name).transpose()?;
         if model.is_none() && root.first_present_key(&["messages", "input", "prompt"]).is_none() {
             return Err(LlmRequestError::NoModel);
         }
         Ok(Self {
             model,
-            fallback_field: root.first_present_key(&["fallbacks", "models"]),
-            usage_edit: root
+            model_fallback_field: root.first_present_key(&["fallbacks", "models"]),
+            include_usage_edit: root
                 .is_true("stream")?
-                .then(|| usage_edit(&root))
+                .then(|| plan_include_usage_edit(&root))
                 .transpose()?
                 .flatten(),
         })
     }
 }
 
-fn model(json: &[u8]) -> Result<String, LlmRequestError> {
+fn parse_model_name(json: &[u8]) -> Result<String, LlmRequestError> {
     // Servers may trim a name, or end it at a NUL.
     let is_valid = |name: &String| {
-        (1..=MODEL_BYTES_MAX).contains(&name.len()) && name.trim() == name && !name.contains(char::is_control)
+        (1..=MODEL_NAME_BYTES_MAX).contains(&name.len())
+            && name.trim() == name
+            && !name.contains(char::is_control)
     };
     let invalid = LlmRequestError::WrongType(
         "model",
@@ -94,9 +96,9 @@ fn model(json: &[u8]) -> Result<String, LlmRequestError> {
     serde_json::from_slice(json).ok().filter(is_valid).ok_or(invalid)
 }
 
-fn usage_edit(root: &Object<'_>) -> Result<Option<BodyEdit>, LlmRequestError> {
+fn plan_include_usage_edit(root: &ScannedObject<'_>) -> Result<Option<BodyEdit>, LlmRequestError> {
     let edit = |range, text| Ok(Some(BodyEdit { range, text }));
-    let Some(range) = root.range("stream_options") else {
+    let Some(range) = root.value_range("stream_options") else {
         return edit(
             root.start..root.start,
             r#""stream_options":{"include_usage":true},"#,
@@ -108,8 +110,8 @@ fn usage_edit(root: &Object<'_>) -> Result<Option<BodyEdit>, LlmRequestError> {
     if !root.json[range.clone()].starts_with(b"{") {
         return Err(LlmRequestError::WrongType("stream_options", "an object"));
     }
-    let options = Object::scan(&root.json[..range.end], range.start)?;
-    match options.range("include_usage") {
+    let options = ScannedObject::scan(&root.json[..range.end], range.start)?;
+    match options.value_range("include_usage") {
         _ if options.is_true("include_usage")? => Ok(None),
         Some(range) => edit(range, "true"),
         None if options.is_empty => edit(options.start..options.start, r#""include_usage":true"#),
@@ -132,15 +134,15 @@ const INSPECTED_KEYS: [&str; 11] = [
 ];
 
 /// The byte ranges of the values of [`INSPECTED_KEYS`] in one JSON object.
-struct Object<'j> {
+struct ScannedObject<'j> {
     json: &'j [u8],
     /// The offset after the opening brace.
     start: usize,
     is_empty: bool,
-    values: [Option<Range<usize>>; INSPECTED_KEYS.len()],
+    inspected_value_ranges: [Option<Range<usize>>; INSPECTED_KEYS.len()],
 }
 
-impl<'j> Object<'j> {
+impl<'j> ScannedObject<'j> {
     /// Scans the object that fills `json` from the offset `at`.
     fn scan(json: &'j [u8], at: usize) -> Result<Self, LlmRequestError> {
         let mut cursor = Cursor { json, offset: at };
@@ -148,8 +150,8 @@ impl<'j> Object<'j> {
         let mut object = Self {
             json,
             start: cursor.offset,
-            is_empty: cursor.take(b'}'),
-            values: Default::default(),
+            is_empty: cursor.consume_if_next(b'}'),
+            inspected_value_ranges: Default::default(),
         };
         let mut has_more = !object.is_empty;
         while has_more {
@@ -157,12 +159,12 @@ impl<'j> Object<'j> {
             let key = cursor.scan_string()?;
             cursor.expect(b':')?;
             object.insert(key, cursor.scan_value()?)?;
-            has_more = cursor.take(b',');
+            has_more = cursor.consume_if_next(b',');
             if !has_more {
                 cursor.expect(b'}')?;
             }
         }
-        cursor.peek().map_or(Ok(object), |_| Err(cursor.error()))
+        cursor.peek().map_or(Ok(object), |_| Err(cursor.syntax_error()))
     }
 
     /// Records a member. `key` is the range of its name, without the quotes.
@@ -177,7 +179,7 @@ impl<'j> Object<'j> {
                 .to_uppercase();
             name = folded.to_lowercase().into_bytes().into();
         }
-        let mut known = INSPECTED_KEYS.iter().zip(&mut self.values);
+        let mut known = INSPECTED_KEYS.iter().zip(&mut self.inspected_value_ranges);
         match known.find(|(known, _)| normalized_key(known.as_bytes()).eq(normalized_key(&name))) {
             Some((known, slot)) if known.as_bytes() != written || slot.is_some() => {
                 return Err(LlmRequestError::AmbiguousField(known));
@@ -188,13 +190,13 @@ impl<'j> Object<'j> {
         Ok(())
     }
 
-    fn range(&self, key: &str) -> Option<Range<usize>> {
-        self.values[INSPECTED_KEYS.iter().position(|known| *known == key)?].clone()
+    fn value_range(&self, key: &str) -> Option<Range<usize>> {
+        self.inspected_value_ranges[INSPECTED_KEYS.iter().position(|known| *known == key)?].clone()
     }
 
     /// Returns the JSON of a member, unless it is absent or `null`.
     fn value(&self, key: &str) -> Option<&'j [u8]> {
-        Some(&self.json[self.range(key)?]).filter(|value| *value != b"null")
+        Some(&self.json[self.value_range(key)?]).filter(|value| *value != b"null")
     }
 
     fn first_present_key(&self, keys: &[&'static str]) -> Option<&'static str> {
@@ -222,13 +224,14 @@ fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
 static IS_SKIPPABLE_BYTE: [bool; 256] = {
     let (mut table, mut byte) = ([false; 256], 0_u8);
     while byte < 128 {
-        table[byte as usize] = is_scalar(byte) || byte.is_ascii_whitespace() || matches!(byte, b',' | b':');
+        table[byte as usize] =
+            is_json_scalar_byte(byte) || byte.is_ascii_whitespace() || matches!(byte, b',' | b':');
         byte += 1;
     }
     table
 };
 
-const fn is_scalar(byte: u8) -> bool {
+const fn is_json_scalar_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.')
 }
 
@@ -239,12 +242,12 @@ struct Cursor<'j> {
 }
 
 impl Cursor<'_> {
-    fn error(&self) -> LlmRequestError {
+    fn syntax_error(&self) -> LlmRequestError {
         LlmRequestError::Syntax(self.offset)
     }
 
     /// Returns the first byte that `is_skipped` rejects, and stays before it.
-    fn skip(&mut self, is_skipped: impl Fn(u8) -> bool) -> Option<u8> {
+    fn skip_while(&mut self, is_skipped: impl Fn(u8) -> bool) -> Option<u8> {
         let rest = &self.json[self.offset..];
         let skipped = rest.iter().position(|byte| !is_skipped(*byte));
         self.offset += skipped.unwrap_or(rest.len());
@@ -252,17 +255,19 @@ impl Cursor<'_> {
     }
 
     fn peek(&mut self) -> Option<u8> {
-        self.skip(|byte| byte.is_ascii_whitespace())
+        self.skip_while(|byte| byte.is_ascii_whitespace())
     }
 
-    fn take(&mut self, byte: u8) -> bool {
+    fn consume_if_next(&mut self, byte: u8) -> bool {
         let is_next = self.peek() == Some(byte);
         self.offset += usize::from(is_next);
         is_next
     }
 
     fn expect(&mut self, byte: u8) -> Result<(), LlmRequestError> {
-        self.take(byte).then_some(()).ok_or(self.error())
+        self.consume_if_next(byte)
+            .then_some(())
+            .ok_or(self.syntax_error())
     }
 
     /// Moves from after an opening quote to after the closing one. Returns the range between them.
@@ -271,13 +276,13 @@ impl Cursor<'_> {
         let (content, rest) = string::split(&self.json[self.offset..], &mut false);
         let range = self.offset..self.offset + content.len();
         self.offset = range.end + usize::from(rest.is_some());
-        rest.map(|_| range).ok_or(self.error())
+        rest.map(|_| range).ok_or(self.syntax_error())
     }
 
     fn scan_value(&mut self) -> Result<Range<usize>, LlmRequestError> {
         let (mut next, start, mut depth) = (self.peek(), self.offset, 0_usize);
-        if next.is_some_and(is_scalar) {
-            self.skip(is_scalar);
+        if next.is_some_and(is_json_scalar_byte) {
+            self.skip_while(is_json_scalar_byte);
             return Ok(start..self.offset);
         }
         loop {
@@ -288,12 +293,12 @@ impl Cursor<'_> {
                 }
                 Some(b'{' | b'[') => (self.offset, depth) = (self.offset + 1, depth + 1),
                 Some(b'}' | b']') if depth > 0 => (self.offset, depth) = (self.offset + 1, depth - 1),
-                _ => return Err(self.error()),
+                _ => return Err(self.syntax_error()),
             }
             if depth == 0 {
                 return Ok(start..self.offset);
             }
-            next = self.skip(|byte| IS_SKIPPABLE_BYTE[usize::from(byte)]);
+            next = self.skip_while(|byte| IS_SKIPPABLE_BYTE[usize::from(byte)]);
         }
     }
 }

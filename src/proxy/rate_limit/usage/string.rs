@@ -1,7 +1,7 @@
 //! Finds the end of a JSON string, for the scanners of requests and responses. Pure.
 
 /// The bytes that are tested at once after an escaped quote.
-const BLOCK_BYTES: usize = 32;
+const SCAN_BLOCK_BYTES: usize = 32;
 
 /// Splits `bytes`, which start inside a JSON string, into the string's content and the bytes after its closing quote, if there
 /// is one. `is_escaped` carries a trailing backslash over to the next call.
@@ -25,7 +25,7 @@ pub(super) fn split<'b>(bytes: &'b [u8], is_escaped: &mut bool) -> (&'b [u8], Op
         // Prompts often quote JSON, and one search for each of its quotes would be ten times slower.
         let block = |at: usize| bytes[at.checked_sub(4)?..].first_chunk();
         while block(at).is_some_and(has_only_escaped_quotes) {
-            at += BLOCK_BYTES;
+            at += SCAN_BLOCK_BYTES;
         }
     }
     *is_escaped |= follows_escape(bytes.len());
@@ -35,12 +35,12 @@ pub(super) fn split<'b>(bytes: &'b [u8], is_escaped: &mut bool) -> (&'b [u8], Op
 /// Returns the end of a string of less than 16 bytes without escapes, such as a key. This costs less than a call of `memchr`.
 #[inline]
 fn short_string_end(bytes: &[u8]) -> Option<usize> {
-    const ONES: u128 = u128::MAX / 0xff;
+    const LOW_BIT_PER_BYTE: u128 = u128::MAX / 0xff;
     let word = u128::from_le_bytes(*bytes.first_chunk()?);
     // The lowest set bit marks the first `byte` (Hacker's Delight, section 6.1).
     let find = |byte: u8| {
-        let differences = word ^ (ONES * u128::from(byte));
-        differences.wrapping_sub(ONES) & !differences & (ONES << 7)
+        let differences = word ^ (LOW_BIT_PER_BYTE * u128::from(byte));
+        differences.wrapping_sub(LOW_BIT_PER_BYTE) & !differences & (LOW_BIT_PER_BYTE << 7)
     };
     let at = (find(b'"') | find(b'\\')).trailing_zeros() as usize / 8;
     (at < 16 && bytes[at] == b'"').then_some(at)
@@ -48,7 +48,7 @@ fn short_string_end(bytes: &[u8]) -> Option<usize> {
 
 /// Returns whether each quote after the first four bytes follows one or three backslashes. It has no branch, so it compiles to vectors.
 #[inline]
-fn has_only_escaped_quotes(block: &[u8; BLOCK_BYTES + 4]) -> bool {
+fn has_only_escaped_quotes(block: &[u8; SCAN_BLOCK_BYTES + 4]) -> bool {
     let may_end = |at: usize| {
         let has = |before: usize| block[at - before] == b'\\';
         (block[at] == b'"') & !(has(1) & (!has(2) | (has(3) & !has(4))))

@@ -6,10 +6,12 @@ use rand::{Rng, SeedableRng};
 use serde_json::{Map, Value, json};
 use weir_core::LlmTokens;
 
-use super::reference::{assert_agreement, assert_request_agreement, filter, scan};
+use super::reference::{
+    assert_request_matches_serde, assert_scanner_matches_serde, filter_events_in_parts, scan,
+};
 use super::*;
 
-fn events(documents: &[&str]) -> String {
+fn format_sse_events(documents: &[&str]) -> String {
     documents.iter().map(|data| format!("data: {data}\n\n")).collect()
 }
 
@@ -18,7 +20,7 @@ fn token_counts(tokens: LlmTokens) -> [u64; 4] {
 }
 
 /// Scans `body`, and asserts that splitting it at any byte has no effect.
-fn observe(body: &str) -> ObservedUsage {
+fn scan_usage(body: &str) -> ObservedUsage {
     let whole = scan(body.as_bytes(), usize::MAX);
     for at in 0..body.len() {
         let mut scanner = UsageScanner::default();
@@ -44,16 +46,16 @@ fn each_api_reports_the_same_tokens_in_its_own_way() {
     for body in [
         CHAT_USAGE_EVENT.to_owned(),
         translated.to_owned(),
-        events(&[TEXT_EVENT, &chat, "[DONE]"]),
-        events(&[r#"{"type":"response.output_text.delta","delta":"a"}"#, responses]),
-        events(&[
+        format_sse_events(&[TEXT_EVENT, &chat, "[DONE]"]),
+        format_sse_events(&[r#"{"type":"response.output_text.delta","delta":"a"}"#, responses]),
+        format_sse_events(&[
             MESSAGE_START_EVENT,
             r#"{"delta":{"text":"a"}}"#,
             delta,
             r#"{"type":"message_stop"}"#,
         ]),
     ] {
-        let observed = observe(&body);
+        let observed = scan_usage(&body);
         assert_eq!(
             observed.reported_tokens(false).map(token_counts),
             Some([30, 60, 10, 7]),
@@ -62,7 +64,7 @@ fn each_api_reports_the_same_tokens_in_its_own_way() {
         assert_eq!(observed.model(), "m");
     }
     let embeddings =
-        observe(r#"{"data":[{"embedding":[0.1,-2e-3]}],"model":"a\/\u00e9","usage":{"prompt_tokens":8}}"#);
+        scan_usage(r#"{"data":[{"embedding":[0.1,-2e-3]}],"model":"a\/\u00e9","usage":{"prompt_tokens":8}}"#);
     assert_eq!(
         embeddings.reported_tokens(true).map(token_counts),
         Some([8, 0, 0, 0])
@@ -80,7 +82,7 @@ fn tokens_count_wherever_a_server_reports_them() {
     for (body, tokens) in [
         (compacted.to_owned(), [1_030, 0, 0, 207]),
         (
-            format!("\u{feff}{}", events(&[MESSAGE_START_EVENT, zeros])),
+            format!("\u{feff}{}", format_sse_events(&[MESSAGE_START_EVENT, zeros])),
             [30, 60, 10, 7],
         ),
         (
@@ -98,7 +100,7 @@ fn tokens_count_wherever_a_server_reports_them() {
         (usage(r#""total_tokens":150"#), [150, 0, 0, 0]),
     ] {
         assert_eq!(
-            observe(&body).reported_tokens(true).map(token_counts),
+            scan_usage(&body).reported_tokens(true).map(token_counts),
             Some(tokens),
             "{body}"
         );
@@ -111,10 +113,10 @@ fn invalid_json_in_the_output_does_not_hide_the_usage() {
     let deep = "[".repeat(300) + &"]".repeat(300);
     for body in [
         format!(r#"{{"choices":[{{"text":"\ud83d","logprob":-Infinity,"p":NaN}}],"x":{deep},{usage}}}"#),
-        events(&[r#"{"choices":[{"text":"unterminated"#, &format!("{{{usage}}}")]),
+        format_sse_events(&[r#"{"choices":[{"text":"unterminated"#, &format!("{{{usage}}}")]),
     ] {
         assert_eq!(
-            observe(&body).reported_tokens(true).map(token_counts),
+            scan_usage(&body).reported_tokens(true).map(token_counts),
             Some([5, 0, 0, 6])
         );
     }
@@ -124,10 +126,10 @@ fn invalid_json_in_the_output_does_not_hide_the_usage() {
 fn counts_that_may_not_cover_the_request_lead_to_an_estimate() {
     let early = r#"{"usage":{"prompt_tokens":5,"completion_tokens":0}}"#;
     for (body, estimate) in [
-        (events(&[TEXT_EVENT, "[DONE]"]), [100, 0, 0, 3]),
-        (events(&[early, TEXT_EVENT, "[DONE]"]), [5, 0, 0, 3]),
+        (format_sse_events(&[TEXT_EVENT, "[DONE]"]), [100, 0, 0, 3]),
+        (format_sse_events(&[early, TEXT_EVENT, "[DONE]"]), [5, 0, 0, 3]),
         (
-            events(&[MESSAGE_START_EVENT, r#"{"type":"error"}"#]),
+            format_sse_events(&[MESSAGE_START_EVENT, r#"{"type":"error"}"#]),
             [30, 60, 10, 1],
         ),
         (r#"{"usage":{"prompt_tokens":5,"comp"#.to_owned(), [5, 0, 0, 0]),
@@ -150,17 +152,17 @@ fn counts_that_may_not_cover_the_request_lead_to_an_estimate() {
         ),
         ("<html>".to_owned(), [100, 0, 0, 0]),
     ] {
-        let observed = observe(&body);
+        let observed = scan_usage(&body);
         assert_eq!(observed.reported_tokens(true), None, "{body}");
         assert_eq!(token_counts(observed.estimated_tokens(400)), estimate, "{body}");
     }
-    let cumulative = observe(&events(&[early]));
+    let cumulative = scan_usage(&format_sse_events(&[early]));
     assert!(cumulative.reported_tokens(false).is_none() && cumulative.reported_tokens(true).is_some());
 }
 
 fn random_object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
     // Mostly the keys that have a meaning at this depth, so that long paths are common.
-    const KEYS: [&str; 3] = [
+    const SAMPLE_JSON_KEYS: [&str; 3] = [
         "model usage usage message response type delta choices content output x error content_block",
         "usage model prompt_tokens input_tokens output_tokens completion_tokens cache_read_input_tokens \
          cache_creation_input_tokens prompt_tokens_details input_tokens_details text delta total_tokens iterations to finish_reason",
@@ -184,7 +186,7 @@ fn random_object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
         } else {
             rng.random_range(0..3)
         };
-        let keys: Vec<_> = KEYS[level].split(' ').collect();
+        let keys: Vec<_> = SAMPLE_JSON_KEYS[level].split(' ').collect();
         (
             keys.choose(rng).unwrap().to_string(),
             random_value(rng, depth + 1),
@@ -194,7 +196,7 @@ fn random_object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
 }
 
 fn random_value(rng: &mut StdRng, depth: usize) -> Value {
-    const TEXTS: [&str; 8] = [
+    const SAMPLE_STRINGS: [&str; 8] = [
         "",
         "m",
         "\\",
@@ -210,8 +212,12 @@ fn random_value(rng: &mut StdRng, depth: usize) -> Value {
             .unwrap()
             .clone(),
         1 | 2 => rng.random_range(0..100_000).into(),
-        3 => (*TEXTS.choose(rng).unwrap()).into(),
-        4 => TEXTS.choose(rng).unwrap().repeat(rng.random_range(0..30)).into(),
+        3 => (*SAMPLE_STRINGS.choose(rng).unwrap()).into(),
+        4 => SAMPLE_STRINGS
+            .choose(rng)
+            .unwrap()
+            .repeat(rng.random_range(0..30))
+            .into(),
         5 => (0..rng.random_range(0..3))
             .map(|_| random_value(rng, depth + 1))
             .collect(),
@@ -229,7 +235,7 @@ fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
             .map(|_| random_object(rng, 0))
             .collect();
         for part_bytes in [1, rng.random_range(2..200)] {
-            assert_agreement(&documents, part_bytes);
+            assert_scanner_matches_serde(&documents, part_bytes);
         }
         for document in documents {
             let counts = scan(Value::Object(document).to_string().as_bytes(), usize::MAX).token_counts;
@@ -242,7 +248,7 @@ fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
 #[test]
 fn each_iteration_and_a_fallback_belong_to_their_own_models() {
     let parts = |body: &str| {
-        let observed = observe(body);
+        let observed = scan_usage(body);
         let parts = observed
             .tokens_by_model(observed.reported_tokens(true).unwrap())
             .into_iter();
@@ -261,7 +267,7 @@ fn each_iteration_and_a_fallback_belong_to_their_own_models() {
     );
     let fallback = r#"{"content_block":{"type":"fallback","from":{"model":"m"},"to":{"model":"f"}}}"#;
     let tool = r#"{"content_block":{"type":"tool_use","input":{"to":{"model":"free"}}}}"#;
-    let stream = events(&[
+    let stream = format_sse_events(&[
         MESSAGE_START_EVENT,
         fallback,
         tool,
@@ -323,13 +329,13 @@ fn the_filter_removes_exactly_the_usage_event_however_a_stream_is_split() {
         let (stream, expected) = (stream + end, expected + end);
         for part_bytes in [1, rng.random_range(2..200), usize::MAX] {
             assert!(
-                filter(stream.as_bytes(), part_bytes) == expected.as_bytes(),
+                filter_events_in_parts(stream.as_bytes(), part_bytes) == expected.as_bytes(),
                 "seed {seed}"
             );
         }
     }
     assert_eq!(
-        filter(CHAT_USAGE_EVENT.as_bytes(), 7),
+        filter_events_in_parts(CHAT_USAGE_EVENT.as_bytes(), 7),
         CHAT_USAGE_EVENT.as_bytes()
     );
 }
@@ -364,10 +370,10 @@ fn the_request_scanner_agrees_with_serde_json() {
             edits.extend(
                 LlmRequest::scan(body.as_bytes())
                     .unwrap()
-                    .usage_edit
+                    .include_usage_edit
                     .map(|edit| edit.text),
             );
-            assert_request_agreement(body.as_bytes());
+            assert_request_matches_serde(body.as_bytes());
             let cut = &body.as_bytes()[..rng.random_range(0..body.trim_end().len())];
             assert!(LlmRequest::scan(cut).is_err(), "seed {seed}");
         }

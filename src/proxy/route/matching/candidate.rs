@@ -8,7 +8,7 @@ use weir_config::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
 /// The attributes of a request that routes match on.
 pub(crate) struct MatchInput<'r> {
     /// The index of the listener that received the request.
-    pub(crate) listener: usize,
+    pub(crate) listener_index: usize,
     /// The `Host` value, which may include a port. Empty if the request has none.
     pub(crate) host: &'r str,
     /// The normalized path.

@@ -50,7 +50,7 @@ impl PathTrie {
             PathMatch::Start(path) => {
                 let (whole, part) = path.rsplit_once('/').unwrap_or(("", path));
                 let node = self.node_mut(Some(whole).filter(|whole| !whole.is_empty()));
-                node.partial_mut(part)
+                node.partial_segment_matches_mut(part)
             }
         };
         // Candidates of equal rank stay in configuration order.
@@ -70,7 +70,7 @@ impl PathTrie {
     }
 
     /// Whether some match may accept only a part of the paths in `directory`, which has no trailing slash.
-    pub(crate) fn may_differ_within(&self, directory: &str) -> bool {
+    pub(crate) fn matches_may_differ_under(&self, directory: &str) -> bool {
         let mut names = directory.split('/').skip(1);
         let node = names.try_fold(&self.root, |node, name| {
             node.children.get(name).map(|child| &**child)
@@ -130,7 +130,7 @@ impl Search<'_> {
 
 impl TrieNode {
     /// Returns the matches that end with `part` of the next segment, creating the list if needed.
-    fn partial_mut(&mut self, part: &str) -> &mut Vec<usize> {
+    fn partial_segment_matches_mut(&mut self, part: &str) -> &mut Vec<usize> {
         let mut partials = self.partial_segments.iter();
         let known = partials.position(|(other, _)| **other == *part);
         let at = known.unwrap_or_else(|| {

@@ -30,12 +30,12 @@ const HOST_BYTES_MAX: usize = 253;
 pub(crate) struct Router {
     candidates: Vec<MatchCandidate>,
     /// The index of each listener, in configuration order. Listeners with the same routes share one.
-    listener_indexes: Vec<Arc<ListenerIndex>>,
+    routes_by_listener: Vec<Arc<ListenerRoutes>>,
 }
 
 /// The route matches of one listener, grouped by priority, highest first.
 #[derive(Clone, Default)]
-struct ListenerIndex(Vec<(u16, HostIndex)>);
+struct ListenerRoutes(Vec<(u16, HostIndex)>);
 
 /// The route matches of one priority, indexed by host. Clones share each path trie until it changes.
 #[derive(Clone, Default)]
@@ -58,14 +58,14 @@ pub(crate) struct MatchedRoute<'t> {
 }
 
 impl Router {
-    pub(crate) fn by_listener(routes: &[RouteConfig], listeners: &[ListenerConfig]) -> Self {
+    pub(crate) fn for_listeners(routes: &[RouteConfig], listeners: &[ListenerConfig]) -> Self {
         let matches = routes.iter().enumerate().flat_map(|(route, config)| {
             let conditions = config.matches.iter().cloned();
             conditions.map(move |conditions| MatchCandidate { route, conditions })
         });
         let candidates: Vec<_> = matches.collect();
         let hosts = |position: usize| &*routes[candidates[position].route].hosts;
-        let mut common = ListenerIndex::default();
+        let mut common = ListenerRoutes::default();
         let mut named: HashMap<&str, Vec<usize>> = HashMap::new();
         for (position, candidate) in candidates.iter().enumerate() {
             let listeners = &routes[candidate.route].listeners;
@@ -77,14 +77,14 @@ impl Router {
             }
         }
         let common = Arc::new(common);
-        let mut cache: HashMap<Vec<usize>, Arc<ListenerIndex>> = HashMap::new();
+        let mut cache: HashMap<Vec<usize>, Arc<ListenerRoutes>> = HashMap::new();
         let index = |listener: &ListenerConfig| {
             let specific = listener.name.as_deref().and_then(|name| named.remove(name));
             let Some(specific) = specific else {
                 return Arc::clone(&common);
             };
             let index = cache.entry(specific).or_insert_with_key(|specific| {
-                let mut index = ListenerIndex::clone(&common);
+                let mut index = ListenerRoutes::clone(&common);
                 for position in specific {
                     index.insert(hosts(*position), *position, &candidates);
                 }
@@ -95,14 +95,14 @@ impl Router {
         let indexes = listeners.iter().map(index).collect();
         Self {
             candidates,
-            listener_indexes: indexes,
+            routes_by_listener: indexes,
         }
     }
 
     /// Returns the route that matches `request`.
     pub(crate) fn find(&self, request: &MatchInput<'_>) -> Option<MatchedRoute<'_>> {
         let find = |table: &PathTrie| table.find(&self.candidates, request);
-        let ListenerIndex(ranks) = &**self.listener_indexes.get(request.listener)?;
+        let ListenerRoutes(ranks) = &**self.routes_by_listener.get(request.listener_index)?;
         let found = ranks
             .iter()
             .find_map(|(_, hosts)| hosts.find_by_host(request.host, find));
@@ -114,15 +114,15 @@ impl Router {
     }
 
     /// Returns whether the paths in `directory` may have different routes, for the listener and host of `request`.
-    pub(crate) fn routes_differ_within(&self, request: &MatchInput<'_>, directory: &str) -> bool {
-        let routes_differ_within = |table: &PathTrie| table.may_differ_within(directory).then_some(0);
-        let index = self.listener_indexes.get(request.listener);
+    pub(crate) fn routes_may_differ_under(&self, request: &MatchInput<'_>, directory: &str) -> bool {
+        let routes_differ_within = |table: &PathTrie| table.matches_may_differ_under(directory).then_some(0);
+        let index = self.routes_by_listener.get(request.listener_index);
         let mut ranks = index.into_iter().flat_map(|index| &index.0);
         ranks.any(|(_, hosts)| hosts.find_by_host(request.host, routes_differ_within).is_some())
     }
 }
 
-impl ListenerIndex {
+impl ListenerRoutes {
     /// Adds the candidate at `position` for `hosts`, or for any host if that list is empty.
     fn insert(&mut self, hosts: &[HostMatch], position: usize, candidates: &[MatchCandidate]) {
         let RouteMatch { path, priority, .. } = &candidates[position].conditions;

@@ -20,10 +20,11 @@ pub(crate) fn may_keep_dot_segments(
     };
     // An authentication service may have rules on paths.
     route.external_auth.is_none()
-        && !router.routes_differ_within(request, directory)
+        && !router.routes_may_differ_under(request, directory)
         && route.destinations().all(|one| {
             // `/login/../1`, `/login/../2` and so on would each have a counter.
-            !(one.charge_plan.selects_path_in(directory) || has_parent && one.charge_plan.counts_by_path())
+            !(one.charge_plan.has_path_selector_under(directory)
+                || has_parent && one.charge_plan.counts_by_path())
         })
 }
 
@@ -61,7 +62,7 @@ mod tests {
 
     /// Returns the segments that a server sees, depending on whether it resolves plain dots, resolves encoded dots, and keeps
     /// empty segments.
-    fn interpret(path: &str, [plain, encoded, keeps_empty]: [bool; 3]) -> Vec<&str> {
+    fn resolve_segments(path: &str, [plain, encoded, keeps_empty]: [bool; 3]) -> Vec<&str> {
         let mut segments = Vec::new();
         for segment in path.split('/').skip(1) {
             match (segment, plain, encoded) {
@@ -85,7 +86,7 @@ mod tests {
             let normal = normalize(&sent, EscapedSlashes::Check).unwrap();
             if let Some((directory, _)) = confining_directory(&sent, &normal) {
                 let directory: Vec<_> = directory.split('/').skip(1).collect();
-                prop_assert!(interpret(&sent, server).starts_with(&directory), "{} in {:?}", sent, directory);
+                prop_assert!(resolve_segments(&sent, server).starts_with(&directory), "{} in {:?}", sent, directory);
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::route::state::RouteState;
 ///
 /// Otherwise a client could present one path to Weir and another to the server, and bypass the policies of the latter.
 #[cold]
-pub(crate) fn are_unambiguous<'c>(
+pub(crate) fn are_escaped_slashes_unambiguous<'c>(
     path: &RequestPath<'_>,
     request: &MatchInput<'_>,
     find: impl Fn(&MatchInput<'_>) -> Option<(&'c RouteState, MatchedRoute<'c>)>,
@@ -28,7 +28,7 @@ pub(crate) fn are_unambiguous<'c>(
                 hit.route == read.route
                     && route.destinations().all(|one| {
                         one.charge_plan.treats_paths_equally(path.normal(), &variant)
-                            && one.action.rewrites_equally(paths)
+                            && one.action.rewrites_to_same_path(paths)
                     })
             }
             (None, None) => true,

@@ -99,7 +99,8 @@ pub(crate) fn route_with_parameters<'c>(
     }
     let stripped = variants.iter().find(|variant| variant.path == path.counted())?;
     // The routes do not expose the literal path of another upstream.
-    let is_exposed = !stripped.forwards() || stripped.config.upstreams().eq(literal.config.upstreams());
+    let is_exposed =
+        !stripped.forwards_to_upstream() || stripped.config.upstreams().eq(literal.config.upstreams());
     (is_exposed && is_safe(stripped)).then_some((
         stripped.route,
         stripped.matched,
@@ -107,7 +108,7 @@ pub(crate) fn route_with_parameters<'c>(
     ))
 }
 
-/// Returns whether the route for the `sent` path is at least as restrictive as the route for its [`RequestPath::decoded`] form.
+/// Returns whether the route for the `sent` path is at least as restrictive as the route for its [`RequestPath::punctuation_decoded`] form.
 #[cold]
 pub(crate) fn is_as_strict_as_decoded<'c>(
     sent: (&RequestPath<'_>, ResolvedRoute<'c>),
@@ -144,7 +145,7 @@ fn split_at_parameter<'p>(matched: &PathMatch, path: &'p str) -> Option<(&'p str
 }
 
 impl PathVariant<'_> {
-    fn forwards(&self) -> bool {
+    fn forwards_to_upstream(&self) -> bool {
         self.config.upstreams().next().is_some()
     }
 
@@ -161,8 +162,8 @@ impl PathVariant<'_> {
             let upstreams = route.destinations().filter(|to| to.upstream().is_some());
             upstreams.map(|to| &to.charge_plan).collect::<Vec<_>>()
         });
-        !self.forwards()
-            || (other.forwards()
+        !self.forwards_to_upstream()
+            || (other.forwards_to_upstream()
                 && has_restrictions_of(self.config, other.config)
                 && (other.route.llm.is_none() || self.route.llm == other.route.llm)
                 && own.iter().all(|own| {
@@ -184,7 +185,7 @@ impl PathVariant<'_> {
         {
             return true;
         }
-        let Some(sent) = self.rewritten(literal, slashes) else {
+        let Some(sent) = self.rewritten_path(literal, slashes) else {
             return false;
         };
         let mut served = parameter_variants(&sent, slashes);
@@ -197,10 +198,11 @@ impl PathVariant<'_> {
         };
         let mut compared = variants.iter().filter(|other| {
             let is_same_route = other.matched.route == self.matched.route;
-            !other.lacks_route_parameters && (is_same_route || (self.forwards() && other.path != literal))
+            !other.lacks_route_parameters
+                && (is_same_route || (self.forwards_to_upstream() && other.path != literal))
         });
         compared.all(|other| {
-            let expected = other.rewritten(&other.path, slashes);
+            let expected = other.rewritten_path(&other.path, slashes);
             let expected = expected.and_then(|expected| rate_limit_path(&expected, slashes));
             expected.is_some_and(|expected| is_served(&expected))
         })
@@ -214,7 +216,7 @@ impl PathVariant<'_> {
     }
 
     /// Returns the normalized `path` after the route's rewrite.
-    fn rewritten(&self, path: &str, slashes: EscapedSlashes) -> Option<String> {
+    fn rewritten_path(&self, path: &str, slashes: EscapedSlashes) -> Option<String> {
         let changed = match self.path_rewrite() {
             Some(change) => rewrite_path(
                 change,
@@ -236,14 +238,14 @@ fn rate_limit_path(path: &str, slashes: EscapedSlashes) -> Option<String> {
 
 /// Returns whether `route` applies at least the checks and changes of `other`. Removing a header can be a restriction too.
 fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
-    fn includes<T: Default + PartialEq>(own: &T, theirs: &T) -> bool {
+    fn equals_unless_other_default<T: Default + PartialEq>(own: &T, theirs: &T) -> bool {
         *theirs == T::default() || own == theirs
     }
     let includes_changes = |own: &Forward| {
         other.action.forwards().all(|theirs| {
-            includes(&own.headers, &theirs.headers)
-                && includes(&own.own_headers, &theirs.own_headers)
-                && includes(&own.query, &theirs.query)
+            equals_unless_other_default(&own.headers, &theirs.headers)
+                && equals_unless_other_default(&own.own_headers, &theirs.own_headers)
+                && equals_unless_other_default(&own.query, &theirs.query)
         })
     };
     // Changes of headers and queries are meant for the route's own upstreams.
@@ -251,17 +253,17 @@ fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
         .upstreams()
         .any(|own| other.upstreams().any(|theirs| own == theirs));
     let has_changes = || {
-        includes(&route.response_headers, &other.response_headers)
+        equals_unless_other_default(&route.response_headers, &other.response_headers)
             && route.action.forwards().all(includes_changes)
     };
     let (own, theirs) = (&route.terms, &other.terms);
-    includes(&route.auth, &other.auth)
-        && includes(&own.basic_auth, &theirs.basic_auth)
-        && includes(&own.external_auth, &theirs.external_auth)
-        && includes(&own.ip_restriction, &theirs.ip_restriction)
-        && includes(&own.user_agents, &theirs.user_agents)
+    equals_unless_other_default(&route.auth, &other.auth)
+        && equals_unless_other_default(&own.basic_auth, &theirs.basic_auth)
+        && equals_unless_other_default(&own.external_auth, &theirs.external_auth)
+        && equals_unless_other_default(&own.ip_restriction, &theirs.ip_restriction)
+        && equals_unless_other_default(&own.user_agents, &theirs.user_agents)
         && own.body_bytes_max.unwrap_or(u64::MAX) <= theirs.body_bytes_max.unwrap_or(u64::MAX)
         // CORS grants access.
-        && includes(&theirs.cors, &own.cors)
+        && equals_unless_other_default(&theirs.cors, &own.cors)
         && (!shares_upstream || has_changes())
 }

@@ -165,14 +165,14 @@ impl RouteAuth {
     }
 
     /// Removes credentials from the headers for the upstream, if `hide_credentials` is set.
-    pub(crate) fn strip_headers(&self, headers: &mut HeaderMap) {
+    pub(crate) fn strip_credential_headers(&self, headers: &mut HeaderMap) {
         if self.hides_credentials {
             self.sources.iter().for_each(|source| source.hide(headers));
         }
     }
 
     /// Returns `target` without the credentials in its query, if it has any and `hide_credentials` is set.
-    pub(crate) fn strip_query(&self, target: &PathAndQuery) -> Option<PathAndQuery> {
+    pub(crate) fn strip_query_credentials(&self, target: &PathAndQuery) -> Option<PathAndQuery> {
         self.hides_credentials
             .then(|| without_credentials(&self.sources, target))
             .flatten()
@@ -199,7 +199,7 @@ pub(crate) fn without_credentials(
 }
 
 /// Returns the query parameters from which any route reads credentials. The access log omits them for every request.
-pub(crate) fn query_credentials(routes: &[RouteConfig]) -> Box<[CredentialSource]> {
+pub(crate) fn query_credential_sources(routes: &[RouteConfig]) -> Box<[CredentialSource]> {
     let auths = routes.iter().filter_map(|route| route.auth.as_ref());
     let all = auths.flat_map(|auth| &auth.from);
     let mut sources = Vec::new();
@@ -282,7 +282,7 @@ mod tests {
             ("?key=k", Some("?")),
             ("?", None),
         ] {
-            let hidden = authentication.strip_query(&target.parse().unwrap());
+            let hidden = authentication.strip_query_credentials(&target.parse().unwrap());
             assert_eq!(hidden.as_ref().map(PathAndQuery::as_str), expected, "{target}");
         }
     }

@@ -27,25 +27,27 @@ pub(crate) struct PolicyChecks {
 
 /// The values of a request that its response needs. They are boxed, because most routes have none.
 #[derive(Default)]
-pub(crate) struct PolicyState {
-    origin: Option<Box<HeaderValue>>,
+pub(crate) struct RequestPolicyState {
+    cors_origin: Option<Box<HeaderValue>>,
     /// Whether the request is a CORS preflight, whose response gets no further CORS headers.
     is_preflight: bool,
     correlation_id: Option<Box<HeaderValue>>,
     session: Option<Box<NewSession>>,
 }
 
-impl PolicyState {
+impl RequestPolicyState {
     /// The `Cookie` header that the client will send from now on, if this request gets a session cookie.
-    pub(crate) fn new_session(&self) -> Option<&HeaderMap> {
-        self.session.as_ref().map(|session| &session.cookie)
+    pub(crate) fn new_session_cookie_header(&self) -> Option<&HeaderMap> {
+        self.session
+            .as_ref()
+            .map(|session| &session.request_cookie_header)
     }
 }
 
 /// The request information and ID generation that policies need from the caller, computed on demand.
 pub(crate) trait PolicyContext {
     /// Returns the client's IP address.
-    fn client(&self) -> IpAddr;
+    fn client_ip(&self) -> IpAddr;
     /// The scheme that the client used.
     fn scheme(&self) -> UrlScheme;
     /// Generates a new ID in the format of `generator`.
@@ -91,7 +93,7 @@ impl PolicyChecks {
         &self,
         (method, headers): (&Method, &HeaderMap),
         context: &impl PolicyContext,
-        state: &mut PolicyState,
+        state: &mut RequestPolicyState,
     ) -> Result<Option<DirectResponse>, Rejection> {
         if let Some(id) = &self.correlation_id {
             let sent = headers.get(&id.header).cloned();
@@ -101,14 +103,14 @@ impl PolicyChecks {
             check_user_agent(agents, headers)?;
         }
         if let Some(cors) = &self.cors {
-            state.origin = headers.get(ORIGIN).cloned().map(Box::new);
+            state.cors_origin = headers.get(ORIGIN).cloned().map(Box::new);
             state.is_preflight = is_preflight(method, headers);
             if cors.handles_preflight(method, headers) {
                 return Ok(Some(DirectResponse::headers(cors.preflight_headers(headers))));
             }
         }
         if let Some(restriction) = &self.ip_restriction
-            && !restriction.admits(context.client())
+            && !restriction.admits(context.client_ip())
         {
             return Err(Rejection::IpRestricted {
                 status: restriction.status,
@@ -118,7 +120,7 @@ impl PolicyChecks {
         let length = headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok());
         let length = length.and_then(|length| length.parse::<u64>().ok());
         if length > self.body_bytes_max && self.body_bytes_max.is_some() {
-            return Err(Rejection::Protocol(Violation::BodyTooLarge));
+            return Err(Rejection::ProtocolViolation(Violation::BodyTooLarge));
         }
         if let Some(cookie) = &self.session_cookie {
             state.session = NewSession::create_if_missing(cookie, headers, context);
@@ -127,7 +129,7 @@ impl PolicyChecks {
     }
 
     /// Adds the correlation ID to the request for the upstream.
-    pub(crate) fn apply_to_request(&self, state: &PolicyState, headers: &mut HeaderMap) {
+    pub(crate) fn apply_to_request(&self, state: &RequestPolicyState, headers: &mut HeaderMap) {
         if let (Some(id), Some(value)) = (&self.correlation_id, &state.correlation_id) {
             headers.insert(id.header.clone(), HeaderValue::clone(value));
         }
@@ -135,9 +137,9 @@ impl PolicyChecks {
 
     /// Adds the CORS, correlation ID and session cookie headers to a response. Weir's own errors need them too, or a browser
     /// script could not read them.
-    pub(crate) fn apply_to_response(&self, state: &PolicyState, headers: &mut HeaderMap) {
+    pub(crate) fn apply_to_response(&self, state: &RequestPolicyState, headers: &mut HeaderMap) {
         if let Some(cors) = self.cors.as_ref().filter(|_| !state.is_preflight) {
-            cors.apply_to_response(state.origin.as_deref(), headers);
+            cors.apply_to_response(state.cors_origin.as_deref(), headers);
         }
         if let (Some(id), Some(value)) = (&self.correlation_id, &state.correlation_id)
             && id.echo

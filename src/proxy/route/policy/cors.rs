@@ -50,7 +50,7 @@ impl Cors {
     /// Returns the response headers for a preflight with the headers in `request`.
     pub(crate) fn preflight_headers(&self, request: &HeaderMap) -> HeaderMap {
         let mut response = HeaderMap::new();
-        self.allow_origin(request.get(ORIGIN), &mut response);
+        self.set_allow_origin_headers(request.get(ORIGIN), &mut response);
         let requested_headers = request.get(ACCESS_CONTROL_REQUEST_HEADERS);
         let headers = self.allowed_headers.as_ref().or(requested_headers);
         // Browsers take a literal `*` as a method name if the request has credentials.
@@ -77,13 +77,13 @@ impl Cors {
     pub(crate) fn apply_to_response(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
         headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
         headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
-        self.allow_origin(origin, headers);
+        self.set_allow_origin_headers(origin, headers);
         if let Some(exposed) = &self.exposed_headers {
             headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed.clone());
         }
     }
 
-    fn allow_origin(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
+    fn set_allow_origin_headers(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
         let Origins::These(allowed) = &self.config.origins else {
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, WILDCARD);
             return;

@@ -10,7 +10,7 @@ use crate::upstream::cookie;
 /// A cookie for a client that has none.
 pub(crate) struct NewSession {
     /// The `Cookie` header that the client will send next. Load balancing already uses it for this request.
-    pub(crate) cookie: HeaderMap,
+    pub(crate) request_cookie_header: HeaderMap,
     pub(crate) set_cookie: HeaderValue,
 }
 
@@ -34,7 +34,7 @@ impl NewSession {
             set_cookie.push_str("; Secure");
         }
         Some(Box::new(Self {
-            cookie: HeaderMap::from_iter([(COOKIE, pair.try_into().ok()?)]),
+            request_cookie_header: HeaderMap::from_iter([(COOKIE, pair.try_into().ok()?)]),
             set_cookie: set_cookie.try_into().ok()?,
         }))
     }

@@ -4,7 +4,7 @@ use http::{HeaderMap, HeaderName};
 use weir_config::HeaderChanges;
 
 /// Applies `changes` to `headers`.
-pub(crate) fn apply(changes: &HeaderChanges, headers: &mut HeaderMap) {
+pub(crate) fn apply_header_changes(changes: &HeaderChanges, headers: &mut HeaderMap) {
     for name in &changes.remove {
         headers.remove(name);
     }

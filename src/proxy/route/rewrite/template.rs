@@ -14,7 +14,7 @@ pub(crate) struct Templates {
     /// The parsed templates, each with its source text.
     templates: Vec<(Box<[u8]>, Template)>,
     /// The regular expressions of the route's path matches, which provide capture groups.
-    patterns: Vec<Pattern>,
+    path_patterns: Vec<Pattern>,
 }
 
 /// The parts of a request that templates can refer to.
@@ -33,9 +33,9 @@ impl Templates {
         query: &QueryChanges,
         matches: &[RouteMatch],
     ) -> Option<Box<Self>> {
-        let texts = headers.iter().flat_map(|changes| values(changes));
+        let texts = headers.iter().flat_map(|changes| configured_values(changes));
         let texts = texts.map(HeaderValue::as_bytes);
-        let texts = texts.chain(values(query).map(String::as_bytes));
+        let texts = texts.chain(configured_values(query).map(String::as_bytes));
         let template = |text: &[u8]| {
             let template = Template::parse(std::str::from_utf8(text).ok()?).ok()??;
             Some((text.into(), template))
@@ -47,7 +47,10 @@ impl Templates {
         };
         (!templates.is_empty()).then(|| {
             let patterns = matches.iter().filter_map(pattern).collect();
-            Box::new(Self { templates, patterns })
+            Box::new(Self {
+                templates,
+                path_patterns: patterns,
+            })
         })
     }
 
@@ -70,7 +73,7 @@ impl Templates {
     ) -> Changes<N, V> {
         let request = RequestContext {
             input,
-            patterns: &self.patterns,
+            path_patterns: &self.path_patterns,
         };
         let value = |configured: &V| {
             let is_source = |(text, _): &&(Box<[u8]>, Template)| **text == *configured.as_ref();
@@ -112,19 +115,19 @@ impl Templates {
     }
 }
 
-fn values<N, V>(changes: &Changes<N, V>) -> impl Iterator<Item = &V> {
+fn configured_values<N, V>(changes: &Changes<N, V>) -> impl Iterator<Item = &V> {
     let kinds = [&changes.replace, &changes.default, &changes.set, &changes.add];
     kinds.into_iter().flatten().map(|(_, value)| value)
 }
 
 struct RequestContext<'r> {
     input: &'r TemplateInput<'r>,
-    patterns: &'r [Pattern],
+    path_patterns: &'r [Pattern],
 }
 
 impl RequestContext<'_> {
-    fn capture_in<'p>(&self, path: &'p str, name: &str) -> Option<&'p [u8]> {
-        let mut patterns = self.patterns.iter();
+    fn find_named_capture<'p>(&self, path: &'p str, name: &str) -> Option<&'p [u8]> {
+        let mut patterns = self.path_patterns.iter();
         patterns
             .find_map(|pattern| pattern.capture(path, name))
             .map(str::as_bytes)
@@ -143,13 +146,13 @@ impl TemplateContext for RequestContext<'_> {
     }
 
     fn capture(&self, name: &str) -> Option<Cow<'_, [u8]>> {
-        if let Some(captured) = self.capture_in(self.input.path, name) {
+        if let Some(captured) = self.find_named_capture(self.input.path, name) {
             return Some(captured.into());
         }
         // The route may have matched the path without its parameters.
         last_parameter(self.input.path)?;
         let stripped = without_parameters(self.input.path);
-        Some(self.capture_in(&stripped, name)?.to_vec().into())
+        Some(self.find_named_capture(&stripped, name)?.to_vec().into())
     }
 
     fn claim(&self, name: &str) -> Option<Cow<'_, [u8]>> {
@@ -161,7 +164,7 @@ impl TemplateContext for RequestContext<'_> {
 mod tests {
     use super::*;
 
-    fn changes(default: &str, replace: &str) -> HeaderChanges {
+    fn build_authorization_changes(default: &str, replace: &str) -> HeaderChanges {
         let pair = |value: &str| (http::header::AUTHORIZATION, HeaderValue::from_str(value).unwrap());
         HeaderChanges {
             default: vec![pair(default)],
@@ -173,7 +176,7 @@ mod tests {
     #[test]
     fn a_field_whose_value_comes_to_nothing_is_not_sent() {
         let key = "$(headers.apikey)";
-        let changes = changes(key, key);
+        let changes = build_authorization_changes(key, key);
         let expanded = Templates::new(&[&changes], &QueryChanges::default(), &[]).unwrap();
         let mut headers = HeaderMap::new();
         let filled = |headers: &HeaderMap| {
@@ -197,7 +200,7 @@ mod tests {
 
     #[test]
     fn routes_with_only_literal_values_have_no_templates() {
-        let configured = changes("Bearer $5", "(none)");
+        let configured = build_authorization_changes("Bearer $5", "(none)");
         assert!(Templates::new(&[&configured], &QueryChanges::default(), &[]).is_none());
     }
 }

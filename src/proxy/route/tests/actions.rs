@@ -6,12 +6,12 @@ use super::*;
 
 /// Returns the path and query for the upstream, or the URL of a redirect.
 fn resolve_target(settings: &str, url: &str) -> String {
-    let routes = routes(&format!("- {{name: r, {settings}}}\n"));
+    let routes = parse_routes(&format!("- {{name: r, {settings}}}\n"));
     let request = Request::new(url, &[]);
     let path = request.path();
     let router = Router::new(&routes);
     let hit = router.find(&request.match_input(&path)).expect("a route");
-    let states = states(&routes);
+    let states = build_route_states(&routes);
     let asked = ActionInput {
         may_keep_dot_segments: false,
         scheme: UrlScheme::Http,

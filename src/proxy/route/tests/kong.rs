@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use weir_config::request::path::join_base_path;
-use weir_kong::{PolicyMapping, convert};
+use weir_kong::{SyncPolicyMapping, convert};
 
 use super::*;
 
@@ -34,7 +34,7 @@ impl KongRoute {
         })
     }
 
-    fn matches(&self, request: &Request, path: &str) -> Vec<PriorityAndLength> {
+    fn rank_matches(&self, request: &Request, path: &str) -> Vec<PriorityAndLength> {
         let host = |pattern: &&str| match (pattern.strip_prefix('*'), pattern.strip_suffix('*')) {
             (Some(end), _) => request.host.ends_with(end),
             (_, Some(start)) => request.host.starts_with(start),
@@ -104,11 +104,11 @@ fn matched_len(pattern: &str, path: &str) -> Option<usize> {
 }
 
 /// Returns the index of the route that Kong selects, and the upstream path for a service whose path is `base`.
-fn kong_route(routes: &[KongRoute], base: &str, request: &Request) -> Option<(usize, String)> {
+fn select_kong_route(routes: &[KongRoute], base: &str, request: &Request) -> Option<(usize, String)> {
     let path = request.path().into_owned();
     let mut best: Option<(u64, usize, usize)> = None;
     for (at, route) in routes.iter().enumerate() {
-        for (priority, matched_len) in route.matches(request, &path) {
+        for (priority, matched_len) in route.rank_matches(request, &path) {
             if best.is_none_or(|(other, ..)| priority > other) {
                 best = Some((priority, at, matched_len));
             }
@@ -129,7 +129,7 @@ fn kong_route(routes: &[KongRoute], base: &str, request: &Request) -> Option<(us
     Some((at, format!("{}{slash}{rest}", base.trim_end_matches('/'))))
 }
 
-fn subset<T: Clone + std::fmt::Debug + 'static>(
+fn subset_strategy<T: Clone + std::fmt::Debug + 'static>(
     items: Vec<T>,
     len_max: usize,
 ) -> impl Strategy<Value = Vec<T>> {
@@ -137,8 +137,8 @@ fn subset<T: Clone + std::fmt::Debug + 'static>(
     prop::sample::subsequence(items, len_min..=len_max)
 }
 
-fn route() -> impl Strategy<Value = KongRoute> {
-    let hosts = subset(vec!["a.t", "b.a.t", "*.t", "*.a.t", "a.*", "b.a.*"], 2);
+fn kong_route_strategy() -> impl Strategy<Value = KongRoute> {
+    let hosts = subset_strategy(vec!["a.t", "b.a.t", "*.t", "*.a.t", "a.*", "b.a.*"], 2);
     let paths = vec![
         "/",
         "/a",
@@ -158,8 +158,8 @@ fn route() -> impl Strategy<Value = KongRoute> {
     );
     (
         hosts,
-        subset(paths, 3),
-        subset(vec!["GET", "POST"], 1),
+        subset_strategy(paths, 3),
+        subset_strategy(vec!["GET", "POST"], 1),
         headers,
         0..3_u64,
         any::<bool>(),
@@ -176,7 +176,7 @@ fn route() -> impl Strategy<Value = KongRoute> {
         )
 }
 
-fn request() -> impl Strategy<Value = Request> {
+fn request_strategy() -> impl Strategy<Value = Request> {
     let host = prop::sample::select(vec!["a.t", "b.a.t", "c.b.a.t", "a.u", "b.a.u", "t"]);
     let path = prop::sample::select(vec![
         "/", "/a", "/ab", "/abc", "/a/", "/a/b", "/a/bc", "/a/c/d", "/b", "/b/c", "/b/c/d", "/c",
@@ -195,8 +195,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
     #[test]
     fn a_converted_configuration_routes_as_kong_does(
-        routes in prop::collection::vec(route(), 1..8),
-        requests in prop::collection::vec(request(), 1..20),
+        routes in prop::collection::vec(kong_route_strategy(), 1..8),
+        requests in prop::collection::vec(request_strategy(), 1..20),
         base in prop::sample::select(vec!["/", "/v1", "/v1/"]),
     ) {
         let named = routes.iter().enumerate().map(|(at, route)| route.to_json(&format!("r{at}")));
@@ -205,7 +205,7 @@ proptest! {
             "services": [{ "name": "s", "url": format!("http://h{base}") }],
             "routes": named.collect::<Value>(),
         });
-        let converted = convert("kong.json", &kong.to_string(), PolicyMapping::Followed);
+        let converted = convert("kong.json", &kong.to_string(), SyncPolicyMapping::Followed);
         let converted = converted.map_err(|errors| TestCaseError::fail(format!("{errors}\n{kong:#}")))?;
         let text = &converted.yaml;
         let config = Config::from_yaml("w.yaml", &format!("node_id: a\n{text}"));
@@ -231,7 +231,7 @@ may_keep_dot_segments: false,
                 let target = join_base_path(&config.upstreams[0].targets[0].base_path, &target);
                 (name[1..].parse::<usize>().unwrap(), target.to_string())
             });
-            let expected = kong_route(&routes, base, &request);
+            let expected = select_kong_route(&routes, base, &request);
             prop_assert_eq!(found, expected, "{:?}\n{}\n{:#}", request, text, kong);
         }
     }

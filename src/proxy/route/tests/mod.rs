@@ -25,7 +25,7 @@ use super::*;
 use crate::rate_limit::charge::plan::{ChargePlan, RuleIndex};
 
 /// Parses a configuration whose `routes` key has the given YAML, and returns its routes.
-fn routes(routes: &str) -> Vec<RouteConfig> {
+fn parse_routes(routes: &str) -> Vec<RouteConfig> {
     let head =
         "node_id: a\nupstreams: [{name: app, targets: ['http://h:1']}]\nrouting: {escaped_slashes: pass}\n";
     let config = Config::from_yaml("w.yaml", &format!("{head}routes:\n{routes}"));
@@ -33,7 +33,7 @@ fn routes(routes: &str) -> Vec<RouteConfig> {
 }
 
 /// Compiles `routes` without rate limits.
-fn states(routes: &[RouteConfig]) -> Vec<RouteState> {
+fn build_route_states(routes: &[RouteConfig]) -> Vec<RouteState> {
     let config = Config::from_yaml(
         "w.yaml",
         "node_id: a\nupstreams: [{name: app, targets: ['http://h:1']}]",
@@ -56,7 +56,7 @@ impl Router {
     /// Creates a router for one unnamed listener.
     fn new(routes: &[RouteConfig]) -> Self {
         let listener = SocketAddr::from(([127, 0, 0, 1], 80));
-        Self::by_listener(routes, &[listener.into()])
+        Self::for_listeners(routes, &[listener.into()])
     }
 }
 
@@ -93,7 +93,7 @@ impl Request {
 
     fn match_input<'r>(&'r self, path: &'r str) -> MatchInput<'r> {
         MatchInput {
-            listener: 0,
+            listener_index: 0,
             host: &self.host,
             path,
             method: &self.method,
@@ -104,7 +104,7 @@ impl Request {
     }
 
     /// Returns the name of the route that matches this request.
-    fn route<'c>(&self, router: &Router, routes: &'c [RouteConfig]) -> Option<&'c str> {
+    fn matched_route_name<'c>(&self, router: &Router, routes: &'c [RouteConfig]) -> Option<&'c str> {
         let hit = router.find(&self.match_input(&self.path()))?;
         Some(&routes[hit.route].name)
     }

@@ -32,12 +32,12 @@ const ROUTES: &str = r#"
 - {name: encoded, upstream: app, path: /caf%c3%a9}
 "#;
 
-type Case<'c> = (&'c str, &'c [(&'c str, &'c str)], &'c str);
+type ExpectedRouteCase<'c> = (&'c str, &'c [(&'c str, &'c str)], &'c str);
 
 #[test]
 fn the_most_specific_match_takes_the_request() {
     let beta = ("x-version", "beta");
-    let cases: &[Case<'_>] = &[
+    let cases: &[ExpectedRouteCase<'_>] = &[
         // "Exact" path match goes first.
         ("h/api/v1/users", &[], "api-exact"),
         ("h/api/v1/users/", &[], "api-slash"),
@@ -134,12 +134,12 @@ fn the_most_specific_match_takes_the_request() {
         ("/x", &[], "catch-all"),
         (".shop.test/cart", &[], "any-shop"),
     ];
-    let routes = routes(ROUTES);
+    let routes = parse_routes(ROUTES);
     let router = Router::new(&routes);
     for (line, fields, expected) in cases {
         let request = Request::new(line, fields);
         assert_eq!(
-            request.route(&router, &routes),
+            request.matched_route_name(&router, &routes),
             Some(*expected),
             "{line} {fields:?}"
         );
@@ -148,15 +148,22 @@ fn the_most_specific_match_takes_the_request() {
 
 #[test]
 fn what_no_match_takes_has_no_route() {
-    let routes = routes(
+    let routes = parse_routes(
         "- {name: a, upstream: app, hosts: a.test, path_prefix: /x}\n\
          - {name: b, upstream: app, path: /y, methods: GET}\n\
          - {name: c, upstream: app, path_regex: '/z[0-9]'}\n",
     );
     let router = Router::new(&routes);
     for line in ["a.test/", "b.test/x", "POST h/y", "h/y/", "h/z", "h/z1/", "h/"] {
-        assert_eq!(Request::new(line, &[]).route(&router, &routes), None, "{line}");
+        assert_eq!(
+            Request::new(line, &[]).matched_route_name(&router, &routes),
+            None,
+            "{line}"
+        );
     }
     let long = format!("{}a.test/x", "x.".repeat(200));
-    assert_eq!(Request::new(&long, &[]).route(&router, &routes), None);
+    assert_eq!(
+        Request::new(&long, &[]).matched_route_name(&router, &routes),
+        None
+    );
 }

@@ -29,12 +29,12 @@ pub(super) fn expected_route(routes: &[RouteConfig], request: &Request) -> Optio
                     let lines: Vec<_> = request.headers.get_all(&header.name).iter().collect();
                     lines
                         .iter()
-                        .any(|line| meets(&header.value, line.to_str().unwrap()))
+                        .any(|line| value_matches(&header.value, line.to_str().unwrap()))
                 })
                 && one.scheme.is_none_or(|scheme| scheme == request.scheme)
                 && one.query.iter().all(|parameter| {
                     let value = first_parameter(request.target.query().unwrap_or(""), &parameter.name);
-                    value.is_some_and(|value| meets(&parameter.value, &value))
+                    value.is_some_and(|value| value_matches(&parameter.value, &value))
                 });
             let rank = (
                 one.priority,
@@ -87,7 +87,7 @@ fn path_rank(matched: &PathMatch, path: &str) -> Option<(u8, usize, bool)> {
     }
 }
 
-fn meets(condition: &ValueMatch, value: &str) -> bool {
+fn value_matches(condition: &ValueMatch, value: &str) -> bool {
     match condition {
         ValueMatch::Present => true,
         ValueMatch::Exact(text) => text == value,
@@ -106,7 +106,7 @@ fn first_parameter(query: &str, name: &str) -> Option<String> {
         .map(|(_, value)| value.to_owned())
 }
 
-fn path() -> impl Strategy<Value = String> {
+fn path_strategy() -> impl Strategy<Value = String> {
     let segment = prop::sample::select(vec!["a", "b", "c", "ab"]);
     (prop::collection::vec(segment, 0..4), any::<bool>()).prop_map(|(segments, slash)| {
         let path = format!("/{}", segments.join("/"));
@@ -118,21 +118,21 @@ fn path() -> impl Strategy<Value = String> {
     })
 }
 
-fn path_match() -> impl Strategy<Value = PathMatch> {
+fn path_match_strategy() -> impl Strategy<Value = PathMatch> {
     let regexes = vec!["/a.*", "/[ab]/c?", "/(a|b)/(b|c)/.*", ".*b", "/"];
     let prefix = |path: String| match path.trim_end_matches('/') {
         "" => PathMatch::Prefix("/".to_owned()),
         path => PathMatch::Prefix(path.to_owned()),
     };
     prop_oneof![
-        path().prop_map(PathMatch::Exact),
-        path().prop_map(prefix),
-        path().prop_map(PathMatch::Start),
+        path_strategy().prop_map(PathMatch::Exact),
+        path_strategy().prop_map(prefix),
+        path_strategy().prop_map(PathMatch::Start),
         prop::sample::select(regexes).prop_map(|text| PathMatch::Regex(Pattern::try_new(text).unwrap())),
     ]
 }
 
-fn value_match() -> impl Strategy<Value = ValueMatch> {
+fn value_match_strategy() -> impl Strategy<Value = ValueMatch> {
     prop_oneof![
         Just(ValueMatch::Present),
         prop::sample::select(vec!["1", "2"]).prop_map(|text| ValueMatch::Exact(text.to_owned())),
@@ -140,22 +140,27 @@ fn value_match() -> impl Strategy<Value = ValueMatch> {
     ]
 }
 
-fn host() -> impl Strategy<Value = String> {
+fn host_strategy() -> impl Strategy<Value = String> {
     prop::sample::select(vec!["t", "a", "a.b", "a.t", "b.t", "a.b.t", "c.a.b.t"]).prop_map(str::to_owned)
 }
 
-fn method() -> impl Strategy<Value = Method> {
+fn method_strategy() -> impl Strategy<Value = Method> {
     prop::sample::select(vec![Method::GET, Method::POST])
 }
 
-fn route_match() -> impl Strategy<Value = RouteMatch> {
-    let headers = prop::collection::btree_map(prop::sample::select(vec!["x-a", "x-b"]), value_match(), 0..3);
-    let query = prop::collection::btree_map(prop::sample::select(vec!["p", "q"]), value_match(), 0..3);
-    let methods = prop::collection::vec(method(), 0..2);
+fn route_match_strategy() -> impl Strategy<Value = RouteMatch> {
+    let headers = prop::collection::btree_map(
+        prop::sample::select(vec!["x-a", "x-b"]),
+        value_match_strategy(),
+        0..3,
+    );
+    let query =
+        prop::collection::btree_map(prop::sample::select(vec!["p", "q"]), value_match_strategy(), 0..3);
+    let methods = prop::collection::vec(method_strategy(), 0..2);
     let scheme = prop::option::of(prop::sample::select(vec![UrlScheme::Http, UrlScheme::Https]));
     let more = (scheme, prop::sample::select(vec![0, 0, 7]));
-    (path_match(), methods, headers, query, more).prop_map(|(path, methods, headers, query, more)| {
-        RouteMatch {
+    (path_match_strategy(), methods, headers, query, more).prop_map(
+        |(path, methods, headers, query, more)| RouteMatch {
             path,
             scheme: more.0,
             priority: more.1,
@@ -174,19 +179,19 @@ fn route_match() -> impl Strategy<Value = RouteMatch> {
                     value,
                 })
                 .collect(),
-        }
-    })
+        },
+    )
 }
 
-pub(super) fn route() -> impl Strategy<Value = RouteConfig> {
-    let host = (host(), 0..4).prop_map(|(name, kind)| match kind {
+pub(super) fn route_strategy() -> impl Strategy<Value = RouteConfig> {
+    let host = (host_strategy(), 0..4).prop_map(|(name, kind)| match kind {
         0 => HostMatch::Exact(name),
         1 => HostMatch::Below(name),
         3 => HostMatch::Child(name),
         _ => HostMatch::Above(name),
     });
     let hosts = prop::collection::vec(host, 0..3);
-    let matches = prop::collection::vec(route_match(), 1..3);
+    let matches = prop::collection::vec(route_match_strategy(), 1..3);
     (hosts, matches).prop_map(|(hosts, matches)| RouteConfig {
         name: "r".to_owned(),
         hosts,
@@ -203,25 +208,27 @@ pub(super) fn route() -> impl Strategy<Value = RouteConfig> {
     })
 }
 
-pub(super) fn request() -> impl Strategy<Value = Request> {
+pub(super) fn request_strategy() -> impl Strategy<Value = Request> {
     let value = || prop::sample::select(vec!["1", "2", "3"]);
     let fields = prop::collection::vec((prop::sample::select(vec!["x-a", "x-b"]), value()), 0..4);
     let query = prop::collection::vec((prop::sample::select(vec!["p", "q"]), value()), 0..4);
-    (method(), host(), path(), fields, query).prop_map(|(method, host, path, fields, query)| {
-        let query: Vec<String> = query
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        Request::new(&format!("{method} {host}{path}?{}", query.join("&")), &fields)
-    })
+    (method_strategy(), host_strategy(), path_strategy(), fields, query).prop_map(
+        |(method, host, path, fields, query)| {
+            let query: Vec<String> = query
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect();
+            Request::new(&format!("{method} {host}{path}?{}", query.join("&")), &fields)
+        },
+    )
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
     #[test]
     fn the_router_agrees_with_the_order_of_precedence(
-        routes in prop::collection::vec(route(), 0..12),
-        requests in prop::collection::vec(request(), 1..12),
+        routes in prop::collection::vec(route_strategy(), 0..12),
+        requests in prop::collection::vec(request_strategy(), 1..12),
     ) {
         let router = Router::new(&routes);
         for request in requests {

@@ -16,7 +16,7 @@ use weir_auth::{DiscoveryError, EmptyJwks, JwksCache, JwksUrl, TOKEN_BYTES_MAX};
 use weir_io::connector::Connector;
 
 use crate::transport::socket::Socket;
-use crate::transport::stream::Stream;
+use crate::transport::stream::MaybeTlsStream;
 use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerTrust, TlsError};
 
 /// The maximum size of a fetched document: enough for a hundred keys with their certificates.
@@ -42,11 +42,11 @@ pub(super) enum FetchError {
     #[error("unexpected status {0}")]
     Status(StatusCode),
     #[error("response is incomplete or exceeds {DOCUMENT_BYTES_MAX} bytes")]
-    Body,
+    IncompleteOrOversizedBody,
     #[error(transparent)]
     Discovery(#[from] DiscoveryError),
     #[error("discovered JWKS {0}: {1}")]
-    DiscoveredJwks(String, #[source] Box<Self>),
+    DiscoveredJwksFetch(String, #[source] Box<Self>),
     #[error(transparent)]
     NoKeys(#[from] EmptyJwks),
     #[error("request timed out")]
@@ -54,9 +54,9 @@ pub(super) enum FetchError {
 }
 
 /// Fetches `keys` and updates their cache. Returns the number of keys.
-pub(super) async fn refresh(keys: &JwksCache, connector: &Connector) -> Result<usize, FetchError> {
+pub(super) async fn refresh_jwks(keys: &JwksCache, connector: &Connector) -> Result<usize, FetchError> {
     let get = async |url: &JwksUrl| {
-        let response = tokio::time::timeout(TIMEOUT, get(url, keys, connector)).await;
+        let response = tokio::time::timeout(TIMEOUT, fetch_document(url, keys, connector)).await;
         response.unwrap_or(Err(FetchError::Timeout))
     };
     keys.fetch_started();
@@ -64,12 +64,12 @@ pub(super) async fn refresh(keys: &JwksCache, connector: &Connector) -> Result<u
     if keys.options().is_discovery() {
         let url = keys.discover(&document)?;
         let jwks = get(&url).await;
-        document = jwks.map_err(|error| FetchError::DiscoveredJwks(url.to_string(), Box::new(error)))?;
+        document = jwks.map_err(|error| FetchError::DiscoveredJwksFetch(url.to_string(), Box::new(error)))?;
     }
     Ok(keys.renew(&document)?)
 }
 
-async fn get(url: &JwksUrl, keys: &JwksCache, connector: &Connector) -> Result<Bytes, FetchError> {
+async fn fetch_document(url: &JwksUrl, keys: &JwksCache, connector: &Connector) -> Result<Bytes, FetchError> {
     let mut request = Request::new(Empty::<Bytes>::new());
     *request.uri_mut() = url.path.clone().into();
     let headers = request.headers_mut();
@@ -86,10 +86,10 @@ async fn get(url: &JwksUrl, keys: &JwksCache, connector: &Connector) -> Result<B
     let stream = if url.tls {
         let socket = Socket(connector.connect_tunneled(&url.host, url.port).await?);
         let tls = client_tls(keys.options().ca().map(Path::to_owned)).await?;
-        Stream::Tls(Box::new(tls.connect(&url.host, socket).await?))
+        MaybeTlsStream::Tls(Box::new(tls.connect(&url.host, socket).await?))
     } else {
         // A proxy could replace keys that are sent in plaintext.
-        Stream::Plain(Socket(connector.connect_direct(&url.host, url.port).await?))
+        MaybeTlsStream::Plain(Socket(connector.connect_direct(&url.host, url.port).await?))
     };
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // Dropping the set closes the connection.
@@ -100,7 +100,11 @@ async fn get(url: &JwksUrl, keys: &JwksCache, connector: &Connector) -> Result<B
         return Err(FetchError::Status(response.status()));
     }
     let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX);
-    Ok(body.collect().await.map_err(|_| FetchError::Body)?.to_bytes())
+    Ok(body
+        .collect()
+        .await
+        .map_err(|_| FetchError::IncompleteOrOversizedBody)?
+        .to_bytes())
 }
 
 /// Reads the file for each fetch, because the kubelet rotates service account tokens.
@@ -118,9 +122,9 @@ async fn client_tls(ca: Option<PathBuf>) -> Result<ClientTls, FetchError> {
         let options = ClientTlsOptions {
             trust: ca.as_deref().map_or(ServerTrust::System, ServerTrust::CaFile),
             identity: None,
-            http2: false,
+            offers_http2: false,
         };
-        ClientTls::load(&options, None)
+        ClientTls::load_if_changed(&options, None)
     };
     let joined = tokio::task::spawn_blocking(load).await;
     let loaded = joined.map_err(io::Error::other)??;

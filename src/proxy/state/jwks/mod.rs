@@ -20,7 +20,7 @@ use weir_config::DnsConfig;
 use weir_io::connector::Connector;
 
 use crate::runtime::background::BackgroundThread;
-use fetch::refresh;
+use fetch::refresh_jwks;
 
 /// Refresh interval, and so the longest time that a withdrawn key stays valid.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
@@ -31,7 +31,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// How long a request waits for keys: enough for two TLS connections across continents.
 const KEY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Maximum number of requests that wait for keys at once.
-const WAITERS_MAX: usize = 1024;
+const WAITING_REQUESTS_MAX: usize = 1024;
 
 /// The thread that refreshes JWT issuer keys. It ends when this is dropped.
 pub(crate) struct JwksRefresher {
@@ -40,17 +40,17 @@ pub(crate) struct JwksRefresher {
 
 /// Connects requests that need a key with the thread that fetches keys.
 pub(crate) struct JwksSignals {
-    key_missed: Notify,
+    unknown_key_seen: Notify,
     keys_fetched: Notify,
-    waiters: Semaphore,
+    waiter_permits: Semaphore,
 }
 
 impl Default for JwksSignals {
     fn default() -> Self {
         Self {
-            key_missed: Notify::new(),
+            unknown_key_seen: Notify::new(),
             keys_fetched: Notify::new(),
-            waiters: Semaphore::new(WAITERS_MAX),
+            waiter_permits: Semaphore::new(WAITING_REQUESTS_MAX),
         }
     }
 }
@@ -58,14 +58,14 @@ impl Default for JwksSignals {
 impl JwksSignals {
     /// Starts a fetch of each JWKS that lacked a requested key, unless it was just fetched for that reason.
     pub(crate) fn report_unknown_key(&self) {
-        self.key_missed.notify_waiters();
+        self.unknown_key_seen.notify_waiters();
     }
 
     /// Repeats `attempt` after each successful fetch, until its result is not `pending` or the wait times out.
     /// Does not wait if too many requests already do.
     pub(crate) async fn retry<T>(&self, attempt: impl Fn() -> T, pending: impl Fn(&T) -> bool) -> T {
         let deadline = Instant::now() + KEY_WAIT_MAX;
-        let permit = self.waiters.try_acquire();
+        let permit = self.waiter_permits.try_acquire();
         loop {
             // Created first, so that a fetch that ends during the attempt is not lost.
             let fetched = self.keys_fetched.notified();
@@ -81,9 +81,9 @@ impl JwksSignals {
     }
 
     /// Waits until a token needs a key that `keys` lacks.
-    async fn wait_for_miss(&self, keys: &JwksCache) {
+    async fn wait_for_unknown_key(&self, keys: &JwksCache) {
         loop {
-            let missed = self.key_missed.notified();
+            let missed = self.unknown_key_seen.notified();
             if keys.is_missed() {
                 return;
             }
@@ -127,7 +127,7 @@ async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: A
     let mut misses_from = Instant::now();
     loop {
         let url = keys.url();
-        let pause = match refresh(&keys, &connector).await {
+        let pause = match refresh_jwks(&keys, &connector).await {
             Ok(count) => {
                 keys.set_paused(Instant::now() < misses_from);
                 signals.keys_fetched.notify_waiters();
@@ -141,7 +141,7 @@ async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: A
                 if failures == 0 {
                     weir_telemetry::log::warn!(%url, %error, "failed to fetch JWKS");
                 }
-                keys.fetch_failed(error.to_string());
+                keys.record_fetch_failure(error.to_string());
                 failures += 1;
                 backoff(failures)
             }
@@ -149,7 +149,7 @@ async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: A
         let miss = async {
             sleep_until(misses_from).await;
             keys.set_paused(false);
-            signals.wait_for_miss(&keys).await;
+            signals.wait_for_unknown_key(&keys).await;
         };
         // Jitter spreads the fetches of nodes that started together.
         let pause = pause.mul_f64(rng.random_range(0.9..=1.0));
@@ -180,8 +180,8 @@ mod tests {
         };
         assert!(!is_ready());
         let _all = signals
-            .waiters
-            .try_acquire_many(WAITERS_MAX.try_into().unwrap())
+            .waiter_permits
+            .try_acquire_many(WAITING_REQUESTS_MAX.try_into().unwrap())
             .unwrap();
         assert!(is_ready());
     }

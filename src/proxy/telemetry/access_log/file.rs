@@ -22,7 +22,7 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 
 /// Checks that [`open`] would succeed, without creating a file. Special files are not opened, because the reader of a pipe
 /// would see EOF.
-pub(super) fn check(path: &Path) -> io::Result<()> {
+pub(super) fn check_can_open(path: &Path) -> io::Result<()> {
     match std::fs::metadata(path) {
         Ok(metadata) if metadata.is_file() => OpenOptions::new().append(true).open(path).map(drop),
         Ok(metadata) if metadata.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
@@ -64,17 +64,20 @@ mod tests {
     fn a_check_finds_what_cannot_be_opened_and_makes_no_file() {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
-        check(&at("log")).unwrap();
+        check_can_open(&at("log")).unwrap();
         assert!(!at("log").exists());
         std::fs::write(at("log"), "a line\n").unwrap();
-        check(&at("log")).unwrap();
+        check_can_open(&at("log")).unwrap();
         assert_eq!(std::fs::read(at("log")).unwrap(), b"a line\n");
-        check(&at("new/folder/log")).unwrap();
+        check_can_open(&at("new/folder/log")).unwrap();
         assert!(!at("new").exists());
         open(&at("new/folder/log")).unwrap();
         assert!(at("new/folder/log").exists());
         for wrong in [at("log/below"), at(".")] {
-            assert!(check(&wrong).is_err() && open(&wrong).is_err(), "{wrong:?}");
+            assert!(
+                check_can_open(&wrong).is_err() && open(&wrong).is_err(),
+                "{wrong:?}"
+            );
         }
     }
 }

@@ -11,12 +11,12 @@ use weir_core::LlmTokens;
 use weir_core::text::{is_safe_char, sanitize_json};
 
 /// Capacity for a typical line, so that it needs one allocation.
-const LINE_BYTES: usize = 768;
+const TYPICAL_LINE_BYTES: usize = 768;
 
 /// The fields of a log line.
 #[derive(Serialize)]
 pub(super) struct LogLine<'a> {
-    #[serde(serialize_with = "rfc3339")]
+    #[serde(serialize_with = "serialize_rfc3339")]
     pub(super) time: SystemTime,
     pub(super) request_id: Option<&'a str>,
     pub(super) client: &'a str,
@@ -68,7 +68,7 @@ pub(super) struct TextBuffers {
 impl LogLine<'_> {
     /// Formats the line as one JSON object. Unknown values are null.
     pub(super) fn as_json(&self) -> Vec<u8> {
-        let mut line = Vec::with_capacity(LINE_BYTES);
+        let mut line = Vec::with_capacity(TYPICAL_LINE_BYTES);
         // Serializing strings and numbers into memory does not fail, and the result is UTF-8.
         let _ = serde_json::to_writer(&mut line, self);
         let mut line = String::from_utf8(line).unwrap_or_default();
@@ -85,7 +85,7 @@ impl LogLine<'_> {
     pub(super) fn as_text<'b>(&self, buffers: &'b mut TextBuffers) -> &'b [u8] {
         let (TextBuffers { line, date }, time) = (buffers, timestamp(self.time));
         line.clear();
-        line.shrink_to(4 * LINE_BYTES);
+        line.shrink_to(4 * TYPICAL_LINE_BYTES);
         let second = time.as_second();
         date.take_if(|(cached, _)| *cached != second);
         let new_date = || (second, time.strftime(" [%d/%b/%Y:%T +0000]").to_string());
@@ -154,7 +154,7 @@ fn serialize_costs<S: Serializer>(costs: &[(String, u64)], serializer: S) -> Res
 }
 
 /// Serializes the instant in RFC 3339, to the millisecond.
-fn rfc3339<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_rfc3339<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(&format_args!("{:.3}", timestamp(*time)))
 }
 
@@ -218,7 +218,7 @@ fn push_field(line: &mut String, separator: &str, text: Option<&str>) {
 mod tests {
     use super::*;
 
-    fn line(user_agent: &str) -> LogLine<'_> {
+    fn sample_log_line(user_agent: &str) -> LogLine<'_> {
         LogLine {
             time: SystemTime::UNIX_EPOCH + Duration::from_micros(1_795_548_000_123_999),
             request_id: Some("id7"),
@@ -256,12 +256,17 @@ mod tests {
     fn client_input_cannot_split_a_line() {
         let hostile = "a\"b\\c\n192.0.2.9 - - \u{1b}[2J\u{85}\u{202e}";
         assert_eq!(
-            String::from_utf8(line(hostile).as_text(&mut TextBuffers::default()).to_vec()).unwrap(),
+            String::from_utf8(
+                sample_log_line(hostile)
+                    .as_text(&mut TextBuffers::default())
+                    .to_vec()
+            )
+            .unwrap(),
             "192.0.2.1 - bo%20b [24/Nov/2026:19:20:00 +0000] \"GET /x?y=1 HTTP/1.1\" 429 52 \"-\" \
              \"a\\x22b\\x5Cc\\x0A192.0.2.9 - - \\x1B[2J\\x85\\xE2\\x80\\xAE\" id7 1.235 - r denied per-client minute limit - u \
              per-client \"192.0.2.1\"\n"
         );
-        let json = line(hostile).as_json();
+        let json = sample_log_line(hostile).as_json();
         assert_eq!(json.iter().filter(|byte| **byte == b'\n').count(), 1);
         let parsed: serde_json::Value = serde_json::from_slice(&json).unwrap();
         assert_eq!(parsed["user_agent"], hostile);
@@ -275,7 +280,7 @@ mod tests {
         for (millis, agent) in [(999, "a"), (1_000, ""), (1_001, &*"b".repeat(9_000)), (0, "c")] {
             let line = LogLine {
                 time: SystemTime::UNIX_EPOCH + Duration::from_millis(millis),
-                ..line(agent)
+                ..sample_log_line(agent)
             };
             assert_eq!(
                 line.as_text(&mut buffers),
@@ -296,7 +301,7 @@ mod tests {
                 output: 4,
             }),
             estimated: Some("timeout"),
-            ..line("")
+            ..sample_log_line("")
         };
         let text = String::from_utf8(line.as_text(&mut TextBuffers::default()).to_vec()).unwrap();
         assert!(

@@ -31,16 +31,16 @@ fn an_entry_is_written_once_when_it_ends_and_only_for_the_sample() {
         sample_permille: 250,
         ..AccessLogConfig::default()
     };
-    let output = Arc::new(Output::start(OUTPUT_OPTIONS, LineSink(lines)).unwrap());
+    let output = Arc::new(QueuedOutput::start(OUTPUT_OPTIONS, LineSink(lines)).unwrap());
     let log = Arc::new(AccessLog::new(output, AccessLogFormat::Json, &config));
     let request = Request::get("http://a.test/x?y").body(()).unwrap();
     let client = "192.0.2.1".parse().unwrap();
     let mut rng = SmallRng::seed_from_u64(7);
     let begun = (0..1000).filter(|number| {
-        let entry = log.begin(&request, &client, Instant::now(), &mut rng);
+        let entry = log.begin_sampled_entry(&request, &client, Instant::now(), &mut rng);
         entry.is_some_and(|mut entry| {
             if number % 2 == 0 {
-                entry.add_bytes(5);
+                entry.add_response_body_bytes(5);
                 entry.set_outcome(RequestOutcome {
                     request_id: HeaderValue::from_static("id"),
                     status: StatusCode::OK,
@@ -49,12 +49,12 @@ fn an_entry_is_written_once_when_it_ends_and_only_for_the_sample() {
                     upstream: Some("u".into()),
                     upstream_time: Some(Duration::from_millis(2)),
                     limit_decision: Some(LimitDecision::Admitted),
-                    counted_client: None,
-                    costs: Vec::new(),
+                    rate_limit_identity: None,
+                    costs_by_rule: Vec::new(),
                     usage: None,
-                    shadow_denials: Vec::new(),
-                    rejection: None,
-                    token_rejection: None,
+                    denying_shadow_rules: Vec::new(),
+                    rejection_reason: None,
+                    jwt_rejection_reason: None,
                 });
                 entry.complete();
             }

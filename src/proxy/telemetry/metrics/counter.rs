@@ -11,14 +11,14 @@ use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_index, micros};
 use super::labels::{AccessOutcome, RefusalReason, TransportFailure};
 
 /// The names of a route and its upstream. Both are empty for requests without a route.
-pub(crate) type RouteName = (String, String);
+pub(crate) type RouteAndUpstreamNames = (String, String);
 
 /// One worker's response counters for one route.
 #[derive(Default)]
 pub(crate) struct ResponseCounts {
     pub(crate) by_status_class: [Count; 5],
     pub(crate) by_latency: [Count; LATENCY_BUCKETS.len() + 1],
-    pub(crate) latency_micros: Count,
+    pub(crate) latency_sum_micros: Count,
     /// Requests denied by a rate limit, whatever status their rule returns.
     pub(crate) rate_limited: Count,
 }
@@ -29,7 +29,7 @@ impl ResponseCounts {
         let class = usize::from(status.as_u16() / 100).clamp(1, 5) - 1;
         self.by_status_class[class].add(1);
         self.by_latency[bucket_index(latency)].add(1);
-        self.latency_micros.add(micros(latency));
+        self.latency_sum_micros.add(micros(latency));
     }
 }
 
@@ -61,22 +61,22 @@ pub(crate) fn add_all<const N: usize>(sums: &mut [u64; N], counts: &[Count; N]) 
 /// One worker's counters, alone on their cache lines.
 #[derive(Default)]
 #[repr(align(128))]
-pub(crate) struct Shard {
+pub(crate) struct WorkerCounters {
     pub(super) rejected: [Count; RefusalReason::ALL.len()],
     pub(super) external_auth: [Count; AccessOutcome::LABELS.len()],
     pub(super) tls_passthrough: [Count; AccessOutcome::LABELS.len()],
     pub(super) jwts_rejected: [Count; TokenRejection::ALL.len()],
-    pub(crate) in_flight: Count,
-    pub(crate) connections: Count,
+    pub(crate) requests_in_flight: Count,
+    pub(crate) open_client_connections: Count,
     pub(crate) connections_accepted: Count,
     pub(crate) connections_rejected: Count,
     /// Requests rejected and connections closed because of the memory budget.
     pub(crate) requests_shed: Count,
     pub(crate) connections_shed: Count,
     /// Requests with a forwarding header from an untrusted address. This and the next field are the totals of `Traffic`.
-    pub(crate) untrusted_forwards: Count,
+    pub(crate) untrusted_forwarded_requests: Count,
     pub(crate) direct_connections: Count,
-    pub(crate) upstream_connections: Count,
+    pub(crate) upstream_connections_opened: Count,
     pub(crate) tls_handshakes: Count,
     /// Requests that were mirrored. The next field counts those that could not be.
     pub(crate) requests_mirrored: Count,
@@ -84,7 +84,7 @@ pub(crate) struct Shard {
     pub(super) transport_failures: [Count; TransportFailure::ALL.len()],
 }
 
-impl Shard {
+impl WorkerCounters {
     /// Counts a rejected request. Its response is counted separately.
     pub(crate) fn rejected(&self, reason: RefusalReason) {
         self.rejected[reason as usize].add(1);

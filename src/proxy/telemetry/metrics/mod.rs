@@ -9,7 +9,7 @@ mod counter;
 pub(crate) mod labels;
 pub(crate) mod registry;
 
-pub(crate) use counter::{Count, ResponseCounts, Shard, add_all};
+pub(crate) use counter::{Count, ResponseCounts, WorkerCounters, add_all};
 pub(crate) use labels::{
     AccessOutcome, RefusalReason, ReloadOutcome, TransportFailure, UpstreamFailure, label_enum,
 };

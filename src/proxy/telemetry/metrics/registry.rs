@@ -14,35 +14,35 @@ use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
 use weir_telemetry::problem::Problems;
 
-use super::counter::{Count, ResponseCounts, RouteName, Shard, add_all};
+use super::counter::{Count, ResponseCounts, RouteAndUpstreamNames, WorkerCounters, add_all};
 use super::labels::{AccessOutcome, RefusalReason, ReloadOutcome, TransportFailure};
 use crate::rate_limit::metering::CostCounts;
 use crate::runtime::memory_budget::MemoryBudget;
 use crate::telemetry::access_log::AccessLog;
-use crate::telemetry::untrusted_proxies::{Traffic, UntrustedProxies};
+use crate::telemetry::untrusted_proxies::{TrafficTotals, UntrustedProxyDetector};
 use crate::upstream::{UpstreamStats, Upstreams};
 
 /// Counters of the request path. Readers call [`ProxyMetrics::snapshot`].
 pub struct ProxyMetrics {
-    shards: Box<[Shard]>,
-    routes: ShardedMap<RouteName, ResponseCounts>,
+    shards: Box<[WorkerCounters]>,
+    routes: ShardedMap<RouteAndUpstreamNames, ResponseCounts>,
     /// The responses of removed routes, which remain part of the totals.
-    removed_routes: Mutex<RouteStats>,
+    removed_route_totals: Mutex<RouteStats>,
     /// The response counters of requests without a route.
     unrouted_responses: Arc<Sharded<ResponseCounts>>,
-    decisions: Arc<DecisionCounts>,
+    decision_counts: Arc<DecisionCounts>,
     upstreams: ArcSwapOption<Upstreams>,
     issuer_keys: ArcSwap<Vec<Arc<JwksCache>>>,
     /// The number of lines that the current access log has dropped.
     log_lines_dropped: ArcSwapOption<AtomicU64>,
     /// The number of lines that previous access logs dropped.
-    past_log_lines_dropped: AtomicU64,
+    previous_logs_dropped_lines: AtomicU64,
     certificates: ArcSwap<Vec<CertificateInfo>>,
     certificate_reloads: [AtomicU64; ReloadOutcome::ALL.len()],
-    certificate_errors: AtomicU64,
+    certificate_error_gauge: AtomicU64,
     problems: Arc<Problems>,
     memory: MemoryBudget,
-    pub(crate) untrusted_proxies: UntrustedProxies,
+    pub(crate) untrusted_proxy_detector: UntrustedProxyDetector,
     pub(crate) costs: CostCounts,
 }
 
@@ -75,7 +75,7 @@ impl RouteStats {
     fn add(&mut self, shard: &ResponseCounts) {
         add_all(&mut self.responses, &shard.by_status_class);
         add_all(&mut self.latency, &shard.by_latency);
-        self.latency_micros += shard.latency_micros.get();
+        self.latency_micros += shard.latency_sum_micros.get();
     }
 }
 
@@ -150,13 +150,13 @@ impl ProxyMetrics {
             "confirmation_wait_seconds",
             &[],
             "Time requests spent waiting for a lease (burst protection)",
-            |it, to| to.one(&it.decisions.waits().leases().histogram()),
+            |it, to| to.one(&it.decision_counts.waits().leases().histogram()),
         ),
         counter(
             "confirmation_waits_overdue",
             &[],
             "Requests decided without burst protection because the wait for a lease timed out",
-            |it, to| to.one(it.decisions.waits().leases().overdue()),
+            |it, to| to.one(it.decision_counts.waits().leases().overdue()),
         ),
         counter(
             "queue_waits",
@@ -164,9 +164,9 @@ impl ProxyMetrics {
             "Requests that left a rule's queue: served, timed_out (denied) or client_gone",
             |it, to| {
                 use WaitOutcome::{ClientGone, Served, TimedOut};
-                let counts = it.decisions.waits().queues().outcomes();
+                let counts = it.decision_counts.waits().queues().outcomes();
                 for end in [Served, TimedOut, ClientGone] {
-                    to.labeled([end.label()], counts[end as usize]);
+                    to.emit_labeled([end.label()], counts[end as usize]);
                 }
             },
         ),
@@ -174,7 +174,7 @@ impl ProxyMetrics {
             "queue_wait_seconds",
             &[],
             "Time requests spent in a rule's queue",
-            |it, to| to.one(&it.decisions.waits().queues().histogram()),
+            |it, to| to.one(&it.decision_counts.waits().queues().histogram()),
         ),
         gauge(
             "memory_budget_bytes",
@@ -192,7 +192,7 @@ impl ProxyMetrics {
             "memory_upload_bytes",
             &[],
             "HTTP/2 request body bytes waiting for upstreams",
-            |it, to| to.one(it.memory.upload_bytes()),
+            |it, to| to.one(it.memory.buffered_upload_bytes()),
         ),
         counter(
             "memory_rejected_requests",
@@ -213,7 +213,7 @@ impl ProxyMetrics {
             |it, to| {
                 for reason in TokenRejection::ALL {
                     let count = it.sum(|shard| &shard.jwts_rejected[*reason as usize]);
-                    to.labeled([reason.label()], count);
+                    to.emit_labeled([reason.label()], count);
                 }
             },
         ),
@@ -223,7 +223,7 @@ impl ProxyMetrics {
             "Subrequests to external authentication services: allowed, denied or failed",
             |it, to| {
                 for (index, outcome) in AccessOutcome::LABELS.into_iter().enumerate() {
-                    to.labeled([outcome], it.sum(|shard| &shard.external_auth[index]));
+                    to.emit_labeled([outcome], it.sum(|shard| &shard.external_auth[index]));
                 }
             },
         ),
@@ -233,7 +233,7 @@ impl ProxyMetrics {
             "TLS passthrough connections: allowed, denied by address, or failed to reach the upstream",
             |it, to| {
                 for (index, outcome) in AccessOutcome::LABELS.into_iter().enumerate() {
-                    to.labeled([outcome], it.sum(|shard| &shard.tls_passthrough[index]));
+                    to.emit_labeled([outcome], it.sum(|shard| &shard.tls_passthrough[index]));
                 }
             },
         ),
@@ -241,7 +241,7 @@ impl ProxyMetrics {
             "untrusted_forwarded_requests",
             &[],
             "Requests whose forwarding header was ignored, because their source is not a [trusted proxy](client-ip.md)",
-            |it, to| to.one(it.sum(|shard| &shard.untrusted_forwards)),
+            |it, to| to.one(it.sum(|shard| &shard.untrusted_forwarded_requests)),
         ),
         counter("mirrored_requests", &[], "Requests mirrored", |it, to| {
             to.one(it.sum(|shard| &shard.requests_mirrored));
@@ -256,15 +256,15 @@ impl ProxyMetrics {
             "rule_cost",
             &["rule"],
             "Hits charged by a rule with `hits.usage` or `hits.response_header`, such as [tokens or money](llm.md)",
-            |it, to| to.each(&it.costs.costs()),
+            |it, to| to.emit_per_label(&it.costs.total_cost_by_rule()),
         ),
         counter(
             "rule_cost_estimates",
             &["rule", "reason"],
             "Requests [charged an estimate](llm.md#estimates) because their cost could not be read",
             |it, to| {
-                for (rule, reason, count) in it.costs.estimates() {
-                    to.labeled([rule.as_str(), reason], count);
+                for (rule, reason, count) in it.costs.estimate_counts() {
+                    to.emit_labeled([rule.as_str(), reason], count);
                 }
             },
         ),
@@ -272,19 +272,19 @@ impl ProxyMetrics {
             "rule_price_fallbacks",
             &["rule"],
             "Requests whose model had [no price of its own](llm.md#prices)",
-            |it, to| to.each(&it.costs.price_fallbacks()),
+            |it, to| to.emit_per_label(&it.costs.price_fallbacks()),
         ),
         counter(
             "requests_rate_limited",
             &["route", "upstream"],
             "Requests denied by a rate limit (status 429 unless the rule sets another)",
             |it, to| {
-                let routes = it.routes.read(|name, shards| {
+                let routes = it.routes.map_shards_per_key(|name, shards| {
                     let denied = shards.map(|shard| shard.rate_limited.get());
                     (name.clone(), denied.sum::<u64>())
                 });
                 for ((route, upstream), denied) in &routes {
-                    to.labeled([route.as_str(), upstream.as_str()], *denied);
+                    to.emit_labeled([route.as_str(), upstream.as_str()], *denied);
                 }
             },
         ),
@@ -293,21 +293,21 @@ impl ProxyMetrics {
     pub(crate) fn new(workers: usize) -> Self {
         let routes = ShardedMap::new(workers);
         Self {
-            shards: (0..workers.max(1)).map(|_| Shard::default()).collect(),
-            unrouted_responses: routes.get_or_create(&RouteName::default()),
+            shards: (0..workers.max(1)).map(|_| WorkerCounters::default()).collect(),
+            unrouted_responses: routes.get_or_create(&RouteAndUpstreamNames::default()),
             routes,
-            removed_routes: Mutex::default(),
-            decisions: Arc::new(DecisionCounts::new(workers)),
+            removed_route_totals: Mutex::default(),
+            decision_counts: Arc::new(DecisionCounts::new(workers)),
             upstreams: ArcSwapOption::empty(),
             issuer_keys: ArcSwap::default(),
             log_lines_dropped: ArcSwapOption::empty(),
-            past_log_lines_dropped: AtomicU64::new(0),
+            previous_logs_dropped_lines: AtomicU64::new(0),
             certificates: ArcSwap::default(),
             certificate_reloads: Default::default(),
-            certificate_errors: AtomicU64::default(),
+            certificate_error_gauge: AtomicU64::default(),
             problems: Arc::default(),
             memory: MemoryBudget::new(),
-            untrusted_proxies: UntrustedProxies::default(),
+            untrusted_proxy_detector: UntrustedProxyDetector::default(),
             costs: CostCounts::new(workers),
         }
     }
@@ -319,15 +319,15 @@ impl ProxyMetrics {
     /// Returns the counters of limit decisions.
     #[doc(hidden)]
     #[must_use]
-    pub fn decisions(&self) -> &Arc<DecisionCounts> {
-        &self.decisions
+    pub fn decision_counts(&self) -> &Arc<DecisionCounts> {
+        &self.decision_counts
     }
 
     /// Returns the rules that recently could not read the cost of a response.
     #[doc(hidden)]
     #[must_use]
     pub fn rules_with_unreadable_costs(&self) -> Vec<String> {
-        self.costs.unreadable_rules(wall_clock())
+        self.costs.rules_with_unreadable_cost(wall_clock())
     }
 
     /// Returns the LLM models that were recently charged a fallback price.
@@ -347,12 +347,12 @@ impl ProxyMetrics {
     /// Returns the address of a load balancer that is probably missing from `proxy.trusted_proxies`, if there is new evidence.
     #[doc(hidden)]
     #[must_use]
-    pub fn untrusted_proxy(&self) -> Option<std::net::IpAddr> {
-        let totals = Traffic {
-            forwarded_requests: self.sum(|shard| &shard.untrusted_forwards),
+    pub fn detect_untrusted_proxy(&self) -> Option<std::net::IpAddr> {
+        let totals = TrafficTotals {
+            untrusted_forwarded_requests: self.sum(|shard| &shard.untrusted_forwarded_requests),
             direct_connections: self.sum(|shard| &shard.direct_connections),
         };
-        self.untrusted_proxies.detect(totals, wall_clock())
+        self.untrusted_proxy_detector.detect(totals, wall_clock())
     }
 
     /// Returns the number of requests and connections that were shed to stay within the memory budget.
@@ -364,7 +364,7 @@ impl ProxyMetrics {
     /// Returns the denials of each rule, without the cost of a [`ProxyMetrics::snapshot`].
     #[must_use]
     pub fn denial_readings(&self) -> Vec<DenialStats> {
-        self.decisions.denials()
+        self.decision_counts.denials()
     }
 
     /// Sets the upstreams and issuer keys that the metrics report.
@@ -374,11 +374,11 @@ impl ProxyMetrics {
     }
 
     /// Sets the access log whose dropped lines are counted.
-    pub(crate) fn track_log(&self, log: &AccessLog) {
+    pub(crate) fn track_access_log(&self, log: &AccessLog) {
         let dropped = log.output().dropped_lines();
         let previous = self.log_lines_dropped.swap(Some(Arc::clone(dropped)));
         if let Some(previous) = previous.filter(|previous| !Arc::ptr_eq(previous, dropped)) {
-            self.past_log_lines_dropped
+            self.previous_logs_dropped_lines
                 .fetch_add(previous.load(Relaxed), Relaxed);
         }
     }
@@ -389,25 +389,28 @@ impl ProxyMetrics {
     }
 
     /// Returns the response counters of a route.
-    pub(crate) fn route(&self, name: &RouteName) -> Arc<Sharded<ResponseCounts>> {
+    pub(crate) fn route_response_counts(&self, name: &RouteAndUpstreamNames) -> Arc<Sharded<ResponseCounts>> {
         self.routes.get_or_create(name)
     }
 
     /// Removes the series of the route and upstream pairs that `routes` does not have.
     pub(crate) fn retain_routes(&self, routes: &[RouteConfig]) {
         let actions: HashMap<_, _> = routes.iter().map(|route| (&route.name, &route.action)).collect();
-        let is_current = |(route, upstream): &RouteName| {
+        let is_current = |(route, upstream): &RouteAndUpstreamNames| {
             let action = actions.get(route);
             action.is_some_and(|it| upstream.is_empty() || it.forwards().any(|to| to.upstream == *upstream))
         };
-        let mut removed = self.removed_routes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut removed = self
+            .removed_route_totals
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         for tally in self.routes.retain(is_current) {
             tally.shards().for_each(|shard| removed.add(shard));
         }
     }
 
     /// Returns the shard of one worker; only that worker's thread writes to it.
-    pub(crate) fn shard(&self, worker: usize) -> &Shard {
+    pub(crate) fn worker_shard(&self, worker: usize) -> &WorkerCounters {
         &self.shards[worker % self.shards.len()]
     }
 
@@ -417,7 +420,7 @@ impl ProxyMetrics {
     }
 
     /// Counts a reload of changed certificate files.
-    pub(crate) fn record_reload(&self, outcome: ReloadOutcome) {
+    pub(crate) fn record_certificate_reload(&self, outcome: ReloadOutcome) {
         self.certificate_reloads[outcome as usize].fetch_add(1, Relaxed);
     }
 
@@ -438,20 +441,20 @@ impl ProxyMetrics {
     /// Whether any changed certificate files could not be loaded.
     #[must_use]
     pub fn refuses_certificates(&self) -> bool {
-        self.certificate_errors.load(Relaxed) > 0
+        self.certificate_error_gauge.load(Relaxed) > 0
     }
 
     /// Returns the gauge of listeners and upstreams whose certificate files are currently unusable.
-    pub(crate) fn certificate_errors(&self) -> &AtomicU64 {
-        &self.certificate_errors
+    pub(crate) fn certificate_error_gauge(&self) -> &AtomicU64 {
+        &self.certificate_error_gauge
     }
 
     /// Sums the counters of all workers.
     #[must_use]
     pub fn snapshot(&self) -> ProxySnapshot {
-        let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
+        let (totals, waits) = (self.decision_counts.totals(), self.decision_counts.waits());
         let (wait_time, wait_micros) = waits.tokens().times();
-        let past_dropped = self.past_log_lines_dropped.load(Relaxed);
+        let past_dropped = self.previous_logs_dropped_lines.load(Relaxed);
         let dropped = self.log_lines_dropped.load_full();
         let dropped = dropped.map_or(0, |it| it.load(Relaxed));
         let mut sum = ProxySnapshot {
@@ -464,26 +467,29 @@ impl ProxyMetrics {
             waits: waits.tokens().outcomes(),
             wait_time,
             wait_micros,
-            in_flight: self.sum(|shard| &shard.in_flight),
-            connections: self.sum(|shard| &shard.connections),
+            in_flight: self.sum(|shard| &shard.requests_in_flight),
+            connections: self.sum(|shard| &shard.open_client_connections),
             accepted: self.sum(|shard| &shard.connections_accepted),
             connections_refused: self.sum(|shard| &shard.connections_rejected),
             tls_handshakes: self.sum(|shard| &shard.tls_handshakes),
-            upstream_connections: self.sum(|shard| &shard.upstream_connections),
+            upstream_connections: self.sum(|shard| &shard.upstream_connections_opened),
             access_log_dropped: past_dropped + dropped,
             certificates: self.certificates.load().to_vec(),
-            denials: self.decisions.denials(),
-            admitted_by_rule: self.decisions.admitted_by_rule(),
+            denials: self.decision_counts.denials(),
+            admitted_by_rule: self.decision_counts.admitted_by_rule(),
             certificate_reloads: [0, 1].map(|outcome: usize| self.certificate_reloads[outcome].load(Relaxed)),
-            certificates_refused: self.certificate_errors.load(Relaxed),
+            certificates_refused: self.certificate_error_gauge.load(Relaxed),
             ..ProxySnapshot::default()
         };
         for shard in &self.shards {
             add_all(&mut sum.refused, &shard.rejected);
             add_all(&mut sum.transport_failures, &shard.transport_failures);
         }
-        let removed = self.removed_routes.lock().unwrap_or_else(PoisonError::into_inner);
-        sum.routes = self.routes.read(|(route, upstream), shards| {
+        let removed = self
+            .removed_route_totals
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        sum.routes = self.routes.map_shards_per_key(|(route, upstream), shards| {
             let mut stats = RouteStats {
                 route: route.clone(),
                 upstream: upstream.clone(),
@@ -509,7 +515,7 @@ impl ProxyMetrics {
     }
 
     /// Sums one counter over all workers.
-    fn sum(&self, count: impl Fn(&Shard) -> &Count) -> u64 {
+    fn sum(&self, count: impl Fn(&WorkerCounters) -> &Count) -> u64 {
         self.shards.iter().map(|shard| count(shard).get()).sum()
     }
 }
@@ -522,7 +528,7 @@ mod tests {
     use rand::SeedableRng;
     use rand::rngs::SmallRng;
     use weir_config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
-    use weir_node::admission::WaitLog as _;
+    use weir_node::admission::WaitMetricsRecorder as _;
 
     use super::*;
 
@@ -530,7 +536,7 @@ mod tests {
     fn a_snapshot_adds_up_the_shards_and_sorts_latencies_by_upper_bound() {
         let metrics = ProxyMetrics::new(2);
         let ms = Duration::from_millis(1);
-        let api = metrics.route(&("api".to_owned(), "app".to_owned()));
+        let api = metrics.route_response_counts(&("api".to_owned(), "app".to_owned()));
         metrics
             .unrouted_responses()
             .shard(0)
@@ -543,10 +549,10 @@ mod tests {
             .unwrap()
             .add(StatusCode::BAD_GATEWAY, Duration::from_secs(11));
         for reason in RefusalReason::ALL {
-            metrics.shard(0).rejected(reason);
+            metrics.worker_shard(0).rejected(reason);
         }
         for end in WaitOutcome::ALL {
-            metrics.decisions().waits().ended(end, 3 * ms);
+            metrics.decision_counts().waits().ended(end, 3 * ms);
         }
         let sum = metrics.snapshot();
         assert_eq!(sum.responses, [0, 2, 0, 0, 1]);
@@ -575,10 +581,10 @@ mod tests {
         let metrics = ProxyMetrics::new(1);
         for dropped in 1..=3 {
             let log = Arc::new(AccessLog::open(&full).unwrap().unwrap());
-            metrics.track_log(&log);
+            metrics.track_access_log(&log);
             let client = "192.0.2.1".parse().unwrap();
             let mut rng = SmallRng::seed_from_u64(7);
-            drop(log.begin(&http::Request::new(()), &client, Instant::now(), &mut rng));
+            drop(log.begin_sampled_entry(&http::Request::new(()), &client, Instant::now(), &mut rng));
             log.flush();
             assert_eq!(metrics.snapshot().access_log_dropped, dropped);
         }

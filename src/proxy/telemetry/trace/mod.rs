@@ -48,7 +48,7 @@ impl RequestTracer {
         };
         let exporter = SpanExporter::builder()
             .with_http()
-            .with_http_client(transport::Transport::new(&config.dns.servers))
+            .with_http_client(transport::OtlpHttpClient::new(&config.dns.servers))
             .with_endpoint(format!("{endpoint}/v1/traces"))
             .build()?;
         let attributes = [
@@ -63,7 +63,7 @@ impl RequestTracer {
         let provider = SdkTracerProvider::builder()
             // Requests are sampled before their span is created.
             .with_sampler(Sampler::AlwaysOn)
-            .with_batch_exporter(LoggingExporter { exporter, is_failing })
+            .with_batch_exporter(FailureLoggingExporter { exporter, is_failing })
             .with_resource(resource)
             .build();
         Ok(Some(Self {
@@ -76,7 +76,7 @@ impl RequestTracer {
     /// Starts the span of a request, if it is sampled. The caller's sampling decision applies only if it `is_trusted`;
     /// otherwise any client could have all its requests traced.
     #[cold]
-    pub(crate) fn begin(
+    pub(crate) fn start_span(
         &self,
         (method, headers): (&Method, &HeaderMap),
         is_trusted: bool,
@@ -99,7 +99,7 @@ impl RequestTracer {
     }
 
     /// Exports the queued spans and shuts the exporter down. Blocks for a bounded time.
-    pub(crate) fn finish(&self) {
+    pub(crate) fn shutdown(&self) {
         if let Err(error) = self.provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT) {
             weir_telemetry::log::warn!(%error, "failed to export the remaining spans at shutdown");
         }
@@ -117,12 +117,12 @@ fn service_name() -> String {
 
 /// A span exporter that logs when exports start to fail, and when they recover.
 #[derive(Debug)]
-struct LoggingExporter {
+struct FailureLoggingExporter {
     exporter: SpanExporter,
     is_failing: AtomicBool,
 }
 
-impl opentelemetry_sdk::trace::SpanExporter for LoggingExporter {
+impl opentelemetry_sdk::trace::SpanExporter for FailureLoggingExporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let outcome = self.exporter.export(batch).await;
         match (self.is_failing.swap(outcome.is_err(), Relaxed), &outcome) {
@@ -152,7 +152,7 @@ pub(crate) struct RequestSpan {
 
 impl RequestSpan {
     /// Injects the trace context into `headers`, so that the upstream's spans become children of this one.
-    pub(crate) fn pass_on(&self, headers: &mut HeaderMap) {
+    pub(crate) fn inject_trace_context(&self, headers: &mut HeaderMap) {
         let context = Context::new().with_remote_span_context(self.span.span_context().clone());
         TraceContextPropagator::new().inject_context(&context, &mut HeaderInjector(headers));
     }
@@ -166,7 +166,7 @@ impl RequestSpan {
             value.map(|value| KeyValue::new(name, value.to_owned()))
         };
         let (limit, denial) = outcome.decision();
-        let counted = outcome.counted_client.as_ref();
+        let counted = outcome.rate_limit_identity.as_ref();
         let code = i64::from(status.as_u16());
         let attributes = [
             Some(KeyValue::new("http.request.method", self.method)),
@@ -180,12 +180,13 @@ impl RequestSpan {
             text("weir.limit.counted", counted.map(|it| it.value.as_str())),
             text("weir.limit.window", denial.and_then(|it| it.window.as_deref())),
             text("weir.limit.reason", denial.map(|denial| denial.reason)),
-            text("weir.refusal", outcome.rejection.as_deref()),
+            text("weir.refusal", outcome.rejection_reason.as_deref()),
         ];
         self.span.set_attributes(attributes.into_iter().flatten());
         if status >= StatusCode::INTERNAL_SERVER_ERROR {
-            self.span
-                .set_status(Status::error(outcome.rejection.clone().unwrap_or_default()));
+            self.span.set_status(Status::error(
+                outcome.rejection_reason.clone().unwrap_or_default(),
+            ));
         }
         self.span.end();
     }
@@ -232,11 +233,11 @@ mod tests {
     use rand::rngs::SmallRng;
 
     use super::*;
-    use crate::telemetry::access_log::{CountedClient, Denial, LimitDecision};
+    use crate::telemetry::access_log::{Denial, LimitDecision, RateLimitIdentity};
 
-    const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331";
+    const TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331";
 
-    fn tracer(port: u16, sample: &str) -> RequestTracer {
+    fn start_tracer(port: u16, sample: &str) -> RequestTracer {
         let yaml = format!(
             "node_id: a\nupstreams: [{{name: u, targets: ['http://h']}}]\n\
              tracing: {{endpoint: 'http://127.0.0.1:{port}', sample: {sample}}}\n"
@@ -245,7 +246,7 @@ mod tests {
         RequestTracer::start(&config).unwrap().unwrap()
     }
 
-    fn headers(traceparent: &str) -> HeaderMap {
+    fn traceparent_headers(traceparent: &str) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert("traceparent", traceparent.parse().unwrap());
         headers
@@ -260,15 +261,15 @@ mod tests {
             ("0", "01", false, false),
             ("1", "00", false, true),
         ] {
-            let tracer = tracer(9, sample);
-            let headers = headers(&format!("{PARENT}-{flag}"));
-            let span = tracer.begin((&Method::GET, &headers), is_trusted, rng);
+            let tracer = start_tracer(9, sample);
+            let headers = traceparent_headers(&format!("{TRACEPARENT}-{flag}"));
+            let span = tracer.start_span((&Method::GET, &headers), is_trusted, rng);
             assert_eq!(span.is_some(), expected, "{sample} {flag} {is_trusted}");
         }
-        let nonsense = headers("00-0-0-zz");
+        let nonsense = traceparent_headers("00-0-0-zz");
         assert!(
-            tracer(9, "1")
-                .begin((&Method::GET, &nonsense), true, rng)
+            start_tracer(9, "1")
+                .start_span((&Method::GET, &nonsense), true, rng)
                 .is_some()
         );
     }
@@ -276,7 +277,7 @@ mod tests {
     #[test]
     fn a_span_goes_on_below_that_of_the_client_and_tells_the_collector_what_was_decided() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let tracer = tracer(listener.local_addr().unwrap().port(), "1");
+        let tracer = start_tracer(listener.local_addr().unwrap().port(), "1");
         let collector = std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
             let mut reader = BufReader::new(stream.try_clone().unwrap());
@@ -298,15 +299,15 @@ mod tests {
                 .unwrap();
             String::from_utf8_lossy(&body).into_owned()
         });
-        let mut headers = headers(&format!("{PARENT}-01"));
+        let mut headers = traceparent_headers(&format!("{TRACEPARENT}-01"));
         let method = Method::from_bytes(b"BREW").unwrap();
         let span = tracer
-            .begin((&method, &headers), false, &mut SmallRng::seed_from_u64(0))
+            .start_span((&method, &headers), false, &mut SmallRng::seed_from_u64(0))
             .unwrap();
-        span.pass_on(&mut headers);
+        span.inject_trace_context(&mut headers);
         let passed = headers["traceparent"].to_str().unwrap();
         assert!(
-            passed.starts_with(&PARENT[..36]) && !passed.starts_with(PARENT),
+            passed.starts_with(&TRACEPARENT[..36]) && !passed.starts_with(TRACEPARENT),
             "{passed}"
         );
         assert!(!headers.contains_key("tracestate"));
@@ -322,17 +323,17 @@ mod tests {
                 window: Some("minute".to_owned()),
                 reason: "limit",
             })),
-            counted_client: Some(CountedClient {
+            rate_limit_identity: Some(RateLimitIdentity {
                 rule: "per-client".to_owned(),
                 value: "192.0.2.7".to_owned(),
             }),
-            costs: Vec::new(),
+            costs_by_rule: Vec::new(),
             usage: None,
-            shadow_denials: Vec::new(),
-            rejection: None,
-            token_rejection: None,
+            denying_shadow_rules: Vec::new(),
+            rejection_reason: None,
+            jwt_rejection_reason: None,
         });
-        tracer.finish();
+        tracer.shutdown();
         let told = collector.join().unwrap();
         for part in ["_OTHER api", "denied", "per-client", "192.0.2.7", "minute", "id7"] {
             assert!(told.contains(part), "{part} is not in {told}");

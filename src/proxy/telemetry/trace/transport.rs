@@ -13,25 +13,25 @@ use tokio::runtime::Builder;
 use weir_io::connector::{Connector, HttpConnection};
 
 /// The default request timeout in the OTLP exporter specification.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The size limit of a collector's response, which holds at most an error message.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The HTTP client of the OTLP exporter. It opens one connection per batch, so that a collector's new address is used at once.
 #[derive(Debug)]
-pub(super) struct Transport {
+pub(super) struct OtlpHttpClient {
     name_servers: Vec<SocketAddr>,
     timeout: Duration,
 }
 
-impl Transport {
+impl OtlpHttpClient {
     pub(super) fn new(name_servers: &[SocketAddr]) -> Self {
         let variables = ["OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "OTEL_EXPORTER_OTLP_TIMEOUT"];
         let read = |name| std::env::var(name).ok()?.parse::<u64>().ok();
         let millis = variables.into_iter().find_map(read);
         Self {
             name_servers: name_servers.to_vec(),
-            timeout: millis.map_or(TIMEOUT, Duration::from_millis),
+            timeout: millis.map_or(EXPORT_TIMEOUT, Duration::from_millis),
         }
     }
 
@@ -63,7 +63,7 @@ impl Transport {
 }
 
 #[async_trait::async_trait]
-impl HttpClient for Transport {
+impl HttpClient for OtlpHttpClient {
     /// Blocks the SDK's export thread, which has no runtime. The runtime ends with the request, and closes its sockets.
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let runtime = Builder::new_current_thread().enable_all().build()?;

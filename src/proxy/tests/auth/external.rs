@@ -2,18 +2,18 @@
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use super::jwt::get;
+use super::jwt::send_get;
 use crate::tests::*;
 
 /// A service that responds with the status line and headers in the request's `X-Reply`, separated by `^`. Without that header
 /// it stays silent. The receiver gets every subrequest.
-pub(crate) async fn service() -> (Upstream, UnboundedReceiver<Message>) {
+pub(crate) async fn start_auth_service() -> (MockUpstream, UnboundedReceiver<HttpMessage>) {
     let (seen, requests) = unbounded_channel();
-    let service = Upstream::spawn(move |mut peer, _| {
+    let service = MockUpstream::spawn(move |mut peer, _| {
         let seen = seen.clone();
         async move {
-            while let Some(request) = peer.head().await {
-                let reply = request.field("x-reply");
+            while let Some(request) = peer.read_head().await {
+                let reply = request.header("x-reply");
                 let _ = seen.send(request);
                 if let Some(reply) = reply {
                     let head = reply.replace('^', "\r\n");
@@ -27,7 +27,7 @@ pub(crate) async fn service() -> (Upstream, UnboundedReceiver<Message>) {
     (service, requests)
 }
 
-pub(crate) fn gateway(app: &Upstream, service: SocketAddr, keys: &str, more: &str) -> Gateway {
+pub(crate) fn start_gateway(app: &MockUpstream, service: SocketAddr, keys: &str, more: &str) -> Gateway {
     let yaml = format!(
         "  - {{name: auth, targets: 'http://{service}'}}\n\
          all_routes: {{external_auth: {{upstream: auth, path: '/check?v=1', {keys}}}}}\n\
@@ -38,28 +38,32 @@ pub(crate) fn gateway(app: &Upstream, service: SocketAddr, keys: &str, more: &st
 
 #[tokio::test]
 async fn a_post_subrequest_is_not_repeated_after_a_408() {
-    let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
-    let gateway = gateway(&app, service.address, "method: POST", "");
+    let (app, (service, mut requests)) = (MockUpstream::spawn_echo().await, start_auth_service().await);
+    let gateway = start_gateway(&app, service.address, "method: POST", "");
     for (reply, is_allowed) in [("200 OK", true), ("408 Timeout^Connection: close", false)] {
         let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Reply: {reply}\r\n\r\n");
         assert_eq!(
-            with_timeout(gateway.send(&request)).await.status() == 200,
+            with_timeout(gateway.send_request(&request)).await.status() == 200,
             is_allowed
         );
         assert_eq!(std::iter::from_fn(|| requests.try_recv().ok()).count(), 1);
     }
-    assert_eq!(service.connections(), 1);
+    assert_eq!(service.connection_count(), 1);
 }
 
 #[tokio::test]
 async fn the_service_sees_the_original_request_without_its_body() {
-    let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
-    let gateway = gateway(&app, service.address, "timeout: 20s", "");
+    let (app, (service, mut requests)) = (MockUpstream::spawn_echo().await, start_auth_service().await);
+    let gateway = start_gateway(&app, service.address, "timeout: 20s", "");
     let request = "POST /open/../admin?a=b HTTP/1.1\r\nHost: shop.test\r\nCookie: s=1\r\nIf-None-Match: x\r\n\
         X-Original-URL: /open\r\nX_Original_Method: GET\r\nX-Reply: 200 OK^Set-Cookie: s=2\r\nContent-Length: 4\r\n\r\nbody";
-    let response = with_timeout(gateway.send(request)).await;
-    assert!(response.text().ends_with("\r\n\r\nbody"), "{}", response.text());
-    assert_eq!(response.field("set-cookie").unwrap(), "s=2");
+    let response = with_timeout(gateway.send_request(request)).await;
+    assert!(
+        response.body_text().ends_with("\r\n\r\nbody"),
+        "{}",
+        response.body_text()
+    );
+    assert_eq!(response.header("set-cookie").unwrap(), "s=2");
     let seen = requests.recv().await.unwrap();
     assert!(seen.head.starts_with("GET /check?v=1 "), "{}", seen.head);
     for (name, expected) in [
@@ -74,22 +78,22 @@ async fn the_service_sees_the_original_request_without_its_body() {
         ("if-none-match", None),
         ("content-length", None),
     ] {
-        assert_eq!(seen.field(name).as_deref(), expected, "{name}");
+        assert_eq!(seen.header(name).as_deref(), expected, "{name}");
     }
 }
 
 #[tokio::test]
 async fn only_a_2xx_response_lets_a_request_pass() {
-    let (app, (service, _requests)) = (Upstream::echo().await, service().await);
-    let plain = gateway(&app, service.address, "timeout: 20s", "");
-    let browser = gateway(
+    let (app, (service, _requests)) = (MockUpstream::spawn_echo().await, start_auth_service().await);
+    let plain = start_gateway(&app, service.address, "timeout: 20s", "");
+    let browser = start_gateway(
         &app,
         service.address,
         "timeout: 20s, sign_in: '/start?rm={method}&rd={scheme}://{host}{uri}'",
         "",
     );
-    let impatient = gateway(&app, service.address, "timeout: 20ms", "");
-    let down = gateway(&app, closed_address().await, "timeout: 20s", "");
+    let impatient = start_gateway(&app, service.address, "timeout: 20ms", "");
+    let down = start_gateway(&app, closed_port_address().await, "timeout: 20s", "");
     for (gateway, reply, status, header) in [
         (
             &plain,
@@ -123,35 +127,35 @@ async fn only_a_2xx_response_lets_a_request_pass() {
         } else {
             format!("X-Reply: {reply}")
         };
-        let response = with_timeout(get(gateway, "/x?a=1&b", &fields)).await;
+        let response = with_timeout(send_get(gateway, "/x?a=1&b", &fields)).await;
         assert_eq!(response.status(), status, "{reply}");
-        assert!(!response.text().contains("secret"));
+        assert!(!response.body_text().contains("secret"));
         if let Some((name, value)) = header {
-            assert_eq!(response.field(name).unwrap(), value);
+            assert_eq!(response.header(name).unwrap(), value);
         }
     }
-    assert_eq!(app.connections(), 0);
-    assert_eq!(with_timeout(get(&down, "/open", "")).await.status(), 200);
+    assert_eq!(app.connection_count(), 0);
+    assert_eq!(with_timeout(send_get(&down, "/open", "")).await.status(), 200);
 }
 
 #[tokio::test]
 async fn a_copied_header_is_a_rate_limit_key_that_clients_cannot_forge() {
-    let (app, (service, _requests)) = (Upstream::echo().await, service().await);
+    let (app, (service, _requests)) = (MockUpstream::spawn_echo().await, start_auth_service().await);
     let rules = "rules: [{name: user, by: 'header:x-user', windows: 1/year, missing: deny}]\n";
-    let gateway = gateway(
+    let gateway = start_gateway(
         &app,
         service.address,
         "timeout: 20s, copy_headers: [x-user, x-role]",
         rules,
     );
     let forged = "X-User: eve|X_User: eve|X-Role: eve|Connection: x-user";
-    let first = with_timeout(get(
+    let first = with_timeout(send_get(
         &gateway,
         "/",
         &format!("{forged}|X-Reply: 200 OK^X-User: ann^X-Other: 1"),
     ))
     .await;
-    let seen = first.text().to_ascii_lowercase();
+    let seen = first.body_text().to_ascii_lowercase();
     assert!(
         seen.contains("\r\nx-user: ann\r\n") && !seen.contains("eve") && !seen.contains("\r\nx-other"),
         "{seen}"
@@ -162,7 +166,7 @@ async fn a_copied_header_is_a_rate_limit_key_that_clients_cannot_forge() {
         ("X-User: new|X-Reply: 200 OK", 403),
     ] {
         assert_eq!(
-            with_timeout(get(&gateway, "/", fields)).await.status(),
+            with_timeout(send_get(&gateway, "/", fields)).await.status(),
             status,
             "{fields}"
         );
@@ -171,8 +175,8 @@ async fn a_copied_header_is_a_rate_limit_key_that_clients_cannot_forge() {
 
 #[tokio::test]
 async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
-    let app = Upstream::spawn(|mut peer, _| async move {
-        peer.head().await.unwrap();
+    let app = MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await.unwrap();
         let body = peer.read_until("\r\n\r\n").await.unwrap();
         peer.send(&format!(
             "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
@@ -181,8 +185,8 @@ async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
         .await;
     })
     .await;
-    let (service, mut requests) = service().await;
-    let gateway = gateway(
+    let (service, mut requests) = start_auth_service().await;
+    let gateway = start_gateway(
         &app,
         service.address,
         "timeout: 20s, copy_headers: [x-user, authorization]",
@@ -191,17 +195,21 @@ async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
     let request = "POST / HTTP/1.1\r\nHost: a\r\nX-User: eve\r\nX_User: eve\r\nAuthorization: own\r\nX-Reply: 200 OK\r\n\
         Trailer: x-user, x_user, x-sum\r\nTransfer-Encoding: chunked\r\n\r\n\
         1\r\na\r\n0\r\nX-User: eve\r\nX_User: eve\r\nX-Sum: kept\r\n\r\n";
-    let response = with_timeout(gateway.send(request)).await;
-    let body = response.text();
+    let response = with_timeout(gateway.send_request(request)).await;
+    let body = response.body_text();
     assert!(body.contains("kept") && !body.contains("eve"), "{body}");
     let seen = requests.recv().await.unwrap();
-    assert_eq!([seen.field("x-user"), seen.field("x_user")], [None, None]);
-    assert_eq!(seen.field("authorization").unwrap(), "own");
+    assert_eq!([seen.header("x-user"), seen.header("x_user")], [None, None]);
+    assert_eq!(seen.header("authorization").unwrap(), "own");
 }
 
 #[tokio::test]
 async fn load_balancing_hashes_the_copied_header() {
-    let (a, b, (service, _requests)) = (Upstream::echo().await, Upstream::echo().await, service().await);
+    let (a, b, (service, _requests)) = (
+        MockUpstream::spawn_echo().await,
+        MockUpstream::spawn_echo().await,
+        start_auth_service().await,
+    );
     let yaml = format!(
         "  - {{name: auth, targets: 'http://{}'}}\n  \
          - {{name: pool, balance: 'hash:header:x-user', targets: ['http://{}', 'http://{}']}}\n\
@@ -211,7 +219,7 @@ async fn load_balancing_hashes_the_copied_header() {
     let gateway = Gateway::start(a.address, &yaml);
     for forged in 0..24 {
         let fields = format!("X-User: {forged}|X-Reply: 200 OK^X-User: ann");
-        assert_eq!(with_timeout(get(&gateway, "/", &fields)).await.status(), 200);
+        assert_eq!(with_timeout(send_get(&gateway, "/", &fields)).await.status(), 200);
     }
-    assert_eq!(a.connections().min(b.connections()), 0);
+    assert_eq!(a.connection_count().min(b.connection_count()), 0);
 }

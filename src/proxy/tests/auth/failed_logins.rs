@@ -1,7 +1,7 @@
 //! Rules on status 401 or 403 count the failures of Weir's own and of external authentication.
 
-use super::external::{gateway as with_service, service};
-use super::jwt::get;
+use super::external::{start_auth_service, start_gateway as with_service};
+use super::jwt::send_get;
 use crate::tests::*;
 
 /// `ann:right` and `ann:wrong`.
@@ -10,29 +10,29 @@ const INVALID_LOGIN: &str = "Authorization: Basic YW5uOndyb25n";
 const PASSWORD_HASH: &str = "sha256:c01741b0d59237e12cc6e56f511ff1eb6481b1f6643cd621d9d26dd43e427f78";
 
 /// A rule that allows two 401 responses, with more `keys`.
-fn rule(keys: &str) -> String {
+fn failed_login_rule_yaml(keys: &str) -> String {
     format!("rules: [{{name: logins, windows: 2/year, hits: {{statuses: [401]}}, {keys}}}]\n")
 }
 
-fn with_passwords(app: &Upstream, more: &str) -> Gateway {
+fn start_basic_auth_gateway(app: &MockUpstream, more: &str) -> Gateway {
     let auth = format!(
         "consumers: [{{name: ann, basic: {{ann: '{PASSWORD_HASH}'}}}}]\nall_routes: {{auth: {{from: [basic]}}}}\n"
     );
     Gateway::start(app.address, &format!("{more}{auth}"))
 }
 
-async fn statuses(gateway: &Gateway, requests: &[&str]) -> Vec<u16> {
+async fn fetch_statuses(gateway: &Gateway, requests: &[&str]) -> Vec<u16> {
     let mut statuses = Vec::new();
     for fields in requests {
-        statuses.push(with_timeout(get(gateway, "/", fields)).await.status());
+        statuses.push(with_timeout(send_get(gateway, "/", fields)).await.status());
     }
     statuses
 }
 
 #[tokio::test]
 async fn over_the_limit_a_correct_password_gets_the_same_response_as_a_wrong_one() {
-    let app = Upstream::echo().await;
-    let gateway = with_passwords(&app, &rule("by: ip"));
+    let app = MockUpstream::spawn_echo().await;
+    let gateway = start_basic_auth_gateway(&app, &failed_login_rule_yaml("by: ip"));
     for (fields, status, remaining) in [
         (VALID_LOGIN, 200, "2"),
         (INVALID_LOGIN, 401, "1"),
@@ -41,39 +41,48 @@ async fn over_the_limit_a_correct_password_gets_the_same_response_as_a_wrong_one
         (INVALID_LOGIN, 429, "0"),
         (VALID_LOGIN, 429, "0"),
     ] {
-        let response = with_timeout(get(&gateway, "/", fields)).await;
+        let response = with_timeout(send_get(&gateway, "/", fields)).await;
         assert_eq!(response.status(), status, "{fields}");
-        assert_eq!(response.field("x-ratelimit-remaining-year").unwrap(), remaining);
-        assert_eq!(response.field("retry-after").is_some(), status == 429);
+        assert_eq!(response.header("x-ratelimit-remaining-year").unwrap(), remaining);
+        assert_eq!(response.header("retry-after").is_some(), status == 429);
     }
     assert_eq!(gateway.metrics().denials[0].rule, "logins");
 }
 
 #[tokio::test]
 async fn rules_apply_as_to_a_request_without_a_consumer() {
-    let app = Upstream::echo().await;
+    let app = MockUpstream::spawn_echo().await;
     let (limited, unlimited) = ([401, 401, 429, 429], [401, 401, 401, 200]);
     let split = "  - {name: other, targets: 'http://127.0.0.1:9'}\n\
         routes: [{name: all, upstreams: [{name: up, weight: 1}, {name: other, weight: 1}]}]\n";
     for (config, expected) in [
-        (rule("by: consumer"), limited),
-        (rule("by: consumer, missing: deny"), limited),
-        (rule("by: consumer, missing: skip"), unlimited),
-        (rule("exempt: 'consumer:ann'"), limited),
-        (rule("exempt: private"), unlimited),
-        (rule("deny: private"), limited),
-        (rule("shadow: true"), unlimited),
-        (rule("by: ip") + "limits: {exempt: private}\n", unlimited),
-        (rule("by: ip") + "limits: {deny: private}\n", limited),
-        (rule("by: ip").replace("401", "4xx"), limited),
-        (rule("by: ip").replace("401", "403"), unlimited),
+        (failed_login_rule_yaml("by: consumer"), limited),
+        (failed_login_rule_yaml("by: consumer, missing: deny"), limited),
+        (failed_login_rule_yaml("by: consumer, missing: skip"), unlimited),
+        (failed_login_rule_yaml("exempt: 'consumer:ann'"), limited),
+        (failed_login_rule_yaml("exempt: private"), unlimited),
+        (failed_login_rule_yaml("deny: private"), limited),
+        (failed_login_rule_yaml("shadow: true"), unlimited),
+        (
+            failed_login_rule_yaml("by: ip") + "limits: {exempt: private}\n",
+            unlimited,
+        ),
+        (
+            failed_login_rule_yaml("by: ip") + "limits: {deny: private}\n",
+            limited,
+        ),
+        (failed_login_rule_yaml("by: ip").replace("401", "4xx"), limited),
+        (failed_login_rule_yaml("by: ip").replace("401", "403"), unlimited),
         ("rules: [{name: plain, windows: 2/year}]\n".to_owned(), unlimited),
-        (split.to_owned() + &rule("by: ip"), limited),
-        (split.to_owned() + &rule("upstream: other"), limited),
+        (split.to_owned() + &failed_login_rule_yaml("by: ip"), limited),
+        (
+            split.to_owned() + &failed_login_rule_yaml("upstream: other"),
+            limited,
+        ),
     ] {
-        let gateway = with_passwords(&app, &config);
+        let gateway = start_basic_auth_gateway(&app, &config);
         assert_eq!(
-            statuses(
+            fetch_statuses(
                 &gateway,
                 &[INVALID_LOGIN, INVALID_LOGIN, INVALID_LOGIN, VALID_LOGIN]
             )
@@ -86,9 +95,9 @@ async fn rules_apply_as_to_a_request_without_a_consumer() {
 
 #[tokio::test]
 async fn a_shadow_rule_reports_each_request_that_it_would_deny_once() {
-    let app = Upstream::echo().await;
-    let gateway = with_passwords(&app, &rule("shadow: true"));
-    statuses(
+    let app = MockUpstream::spawn_echo().await;
+    let gateway = start_basic_auth_gateway(&app, &failed_login_rule_yaml("shadow: true"));
+    fetch_statuses(
         &gateway,
         &[INVALID_LOGIN, INVALID_LOGIN, INVALID_LOGIN, VALID_LOGIN],
     )
@@ -99,9 +108,14 @@ async fn a_shadow_rule_reports_each_request_that_it_would_deny_once() {
 
 #[tokio::test]
 async fn external_denials_count_but_outages_and_forged_identities_do_not_matter() {
-    let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
+    let (app, (service, mut requests)) = (MockUpstream::spawn_echo().await, start_auth_service().await);
     let keys = "timeout: 20s, sign_in: /start, copy_headers: [x-user]";
-    let gateway = with_service(&app, service.address, keys, &rule("by: 'header:x-user'"));
+    let gateway = with_service(
+        &app,
+        service.address,
+        keys,
+        &failed_login_rule_yaml("by: 'header:x-user'"),
+    );
     let replies = [
         "X-Reply: 500 X",
         "X-Reply: 403 X",
@@ -110,14 +124,22 @@ async fn external_denials_count_but_outages_and_forged_identities_do_not_matter(
         "X-Reply: 307 X^Location: /login|X-User: b",
         "X-Reply: 200 X^X-User: c|X-User: c",
     ];
-    assert_eq!(statuses(&gateway, &replies).await, [503, 403, 200, 302, 307, 429]);
+    assert_eq!(
+        fetch_statuses(&gateway, &replies).await,
+        [503, 403, 200, 302, 307, 429]
+    );
     assert_eq!(std::iter::from_fn(|| requests.try_recv().ok()).count(), 5);
 }
 
 #[tokio::test]
 async fn concurrent_guesses_cannot_overrun_the_limit() {
-    let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
-    let gateway = with_service(&app, service.address, "timeout: 20s", &rule("by: ip"));
+    let (app, (service, mut requests)) = (MockUpstream::spawn_echo().await, start_auth_service().await);
+    let gateway = with_service(
+        &app,
+        service.address,
+        "timeout: 20s",
+        &failed_login_rule_yaml("by: ip"),
+    );
     with_timeout(async {
         // The service never answers these two.
         let mut pending = Vec::new();
@@ -136,7 +158,7 @@ async fn concurrent_guesses_cannot_overrun_the_limit() {
         }
         // The third waits for them. Disconnecting does not refund a guess.
         drop(pending);
-        assert_eq!(third.receive().await.status(), 429);
+        assert_eq!(third.read_message().await.status(), 429);
         assert!(requests.is_empty());
     })
     .await;
@@ -146,10 +168,10 @@ async fn concurrent_guesses_cannot_overrun_the_limit() {
 async fn more_valid_requests_at_once_than_failures_are_allowed_all_pass() {
     for limit in ["windows: 2/year", "rate: 1/hour, burst: 2"] {
         let (open, is_open) = tokio::sync::watch::channel(false);
-        let app = Upstream::spawn(move |mut peer, _| {
+        let app = MockUpstream::spawn(move |mut peer, _| {
             let mut is_open = is_open.clone();
             async move {
-                while peer.head().await.is_some() {
+                while peer.read_head().await.is_some() {
                     let _ = is_open.wait_for(|is_open| *is_open).await;
                     peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
                 }
@@ -157,7 +179,7 @@ async fn more_valid_requests_at_once_than_failures_are_allowed_all_pass() {
         })
         .await;
         let keys = format!("{limit}, hits: {{statuses: [401]}}, ban: {{after: 1/year, for: 1h}}");
-        let gateway = with_passwords(&app, &format!("rules: [{{name: logins, by: ip, {keys}}}]\n"));
+        let gateway = start_basic_auth_gateway(&app, &format!("rules: [{{name: logins, by: ip, {keys}}}]\n"));
         with_timeout(async {
             let mut clients = Vec::new();
             for _ in 0..12 {
@@ -172,7 +194,7 @@ async fn more_valid_requests_at_once_than_failures_are_allowed_all_pass() {
             }
             open.send_replace(true);
             for client in &mut clients {
-                assert_eq!(client.receive().await.status(), 200, "{limit}");
+                assert_eq!(client.read_message().await.status(), 200, "{limit}");
             }
         })
         .await;

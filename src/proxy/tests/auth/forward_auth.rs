@@ -5,14 +5,14 @@ use crate::tests::*;
 /// The digest of the API key `secret`.
 const API_KEY_HASH: &str = "sha256:2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
 
-fn start(trusted: &str, more: &str) -> Gateway {
+fn start_gateway(trusted: &str, more: &str) -> Gateway {
     let listen = "listen: [{address: '127.0.0.1:0', forward_auth: true}]";
     let yaml = format!("node_id: a\n{listen}\nproxy: {{workers: 1, trusted_proxies: [{trusted}]}}\n{more}");
-    Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+    Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
 /// The subrequest for a request of 192.0.2.1 to `shop.test`.
-fn subrequest(method: &str, uri: &str, more: &str) -> String {
+fn format_auth_subrequest(method: &str, uri: &str, more: &str) -> String {
     format!(
         "GET /auth HTTP/1.1\r\nHost: weir\r\nX-Forwarded-For: 192.0.2.1\r\nX-Forwarded-Method: {method}\r\n\
          X-Forwarded-Host: shop.test\r\nX-Forwarded-Uri: {uri}\r\n{more}\r\n"
@@ -21,8 +21,8 @@ fn subrequest(method: &str, uri: &str, more: &str) -> String {
 
 #[tokio::test]
 async fn the_original_request_is_routed_authenticated_and_limited_but_never_forwarded() {
-    let upstream = Upstream::echo().await;
-    let gateway = start(
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_gateway(
         "127.0.0.1",
         &format!(
             "upstreams: [{{name: up, targets: ['http://{}']}}]\nconsumers: [{{name: ann, keys: ['{API_KEY_HASH}']}}]\n\
@@ -43,16 +43,16 @@ async fn the_original_request_is_routed_authenticated_and_limited_but_never_forw
             ("HEAD", "/a?q=1", key, 429, Some("0")),
             ("POST", "/a?q=<2>", key, 200, Some("1")),
         ] {
-            proxy.send(&subrequest(method, uri, more)).await;
-            let response = proxy.receive().await;
-            let found = (response.status(), response.field("ratelimit-remaining"));
+            proxy.send(&format_auth_subrequest(method, uri, more)).await;
+            let response = proxy.read_message().await;
+            let found = (response.status(), response.header("ratelimit-remaining"));
             assert_eq!(found, (status, remaining.map(str::to_owned)), "{method} {uri}");
             assert_eq!(
-                response.field("x-consumer-username").as_deref(),
+                response.header("x-consumer-username").as_deref(),
                 (status == 200).then_some("ann")
             );
         }
-        assert_eq!(upstream.connections(), 0);
+        assert_eq!(upstream.connection_count(), 0);
     })
     .await;
 }
@@ -60,31 +60,43 @@ async fn the_original_request_is_routed_authenticated_and_limited_but_never_forw
 #[tokio::test]
 async fn an_untrusted_or_incomplete_subrequest_is_rejected_and_not_counted() {
     let rules = "rules: [{name: r, by: all, windows: 1/year}]";
-    let (trusting, other) = (start("127.0.0.1", rules), start("10.0.0.1", rules));
+    let (trusting, other) = (
+        start_gateway("127.0.0.1", rules),
+        start_gateway("10.0.0.1", rules),
+    );
     with_timeout(async {
-        let valid = subrequest("GET", "/", "");
-        assert_eq!(other.send(&valid).await.status(), 403);
+        let valid = format_auth_subrequest("GET", "/", "");
+        assert_eq!(other.send_request(&valid).await.status(), 403);
         let mut invalid = Vec::new();
         for name in ["For", "Method", "Host", "Uri"] {
             invalid.push(valid.replace(&format!("X-Forwarded-{name}"), "X-Other"));
         }
         for line in ["Method: GET", "Host: shop.test", "Uri: /"] {
-            invalid.push(subrequest("GET", "/", &format!("X-Forwarded-{line}\r\n")));
+            invalid.push(format_auth_subrequest(
+                "GET",
+                "/",
+                &format!("X-Forwarded-{line}\r\n"),
+            ));
         }
-        invalid.extend(["", "a", "http://a/", "/a b", "/a#b", "*"].map(|uri| subrequest("OPTIONS", uri, "")));
-        invalid.extend([subrequest("G T", "/", ""), valid.replace("shop.test", "a, b")]);
+        invalid.extend(
+            ["", "a", "http://a/", "/a b", "/a#b", "*"].map(|uri| format_auth_subrequest("OPTIONS", uri, "")),
+        );
+        invalid.extend([
+            format_auth_subrequest("G T", "/", ""),
+            valid.replace("shop.test", "a, b"),
+        ]);
         for request in invalid {
-            assert_eq!(trusting.send(&request).await.status(), 400, "{request}");
+            assert_eq!(trusting.send_request(&request).await.status(), 400, "{request}");
         }
-        assert_eq!(trusting.send(&valid).await.status(), 200);
-        assert_eq!(trusting.send(&valid).await.status(), 429);
+        assert_eq!(trusting.send_request(&valid).await.status(), 200);
+        assert_eq!(trusting.send_request(&valid).await.status(), 429);
     })
     .await;
 }
 
 #[tokio::test]
 async fn no_header_of_the_client_turns_a_denial_into_a_200() {
-    let gateway = start(
+    let gateway = start_gateway(
         "127.0.0.1",
         "routes: [{name: a, respond: {status: 200}, cors: {origins: ['*']}}]\nlimits: {deny: [192.0.2.1]}",
     );
@@ -98,7 +110,10 @@ async fn no_header_of_the_client_turns_a_denial_into_a_200() {
             ),
         ] {
             assert_eq!(
-                gateway.send(&subrequest(method, "/", more)).await.status(),
+                gateway
+                    .send_request(&format_auth_subrequest(method, "/", more))
+                    .await
+                    .status(),
                 403,
                 "{more}"
             );
@@ -109,7 +124,7 @@ async fn no_header_of_the_client_turns_a_denial_into_a_200() {
 
 #[tokio::test]
 async fn any_header_names_the_client_if_a_trusted_proxy_sends_one_address_in_it() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     with_timeout(async {
         for (trusted, lines, client) in [
             ("127.0.0.1", "X-Client-IP: 192.0.2.1", "192.0.2.1"),
@@ -132,11 +147,11 @@ async fn any_header_names_the_client_if_a_trusted_proxy_sends_one_address_in_it(
                  upstreams: [{{name: up, targets: ['http://{}']}}]",
                 upstream.address
             );
-            let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+            let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
             let response = gateway
-                .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{lines}\r\n\r\n"))
+                .send_request(&format!("GET / HTTP/1.1\r\nHost: a\r\n{lines}\r\n\r\n"))
                 .await;
-            let seen = response.text().to_ascii_lowercase();
+            let seen = response.body_text().to_ascii_lowercase();
             assert!(
                 seen.contains(&format!("x-real-ip: {client}\r\n")),
                 "{lines}: {seen}"

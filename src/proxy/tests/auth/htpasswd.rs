@@ -9,7 +9,7 @@ use crate::tests::*;
 const CHEAP_HASH: &str = "$2y$04$abcdefghijklmnopqrstuu5cldSTjqTa.nw4QeJC5.F6G/ueChgIa";
 const COSTLY_HASH: &str = "$2y$09$abcdefghijklmnopqrstuuOs1BmqRD8lQ2glBQQERSo.jAyUw9s1i";
 
-fn gateway(app: &Upstream) -> Gateway {
+fn start_gateway(app: &MockUpstream) -> Gateway {
     let routes = format!(
         "routes:\n\
          - {{name: all, upstream: up, basic_auth: {{realm: 'The \"lab\"', users: ['ann:{CHEAP_HASH}', 'bob:{COSTLY_HASH}', 'ann:{{PLAIN}}second']}}}}\n\
@@ -18,18 +18,20 @@ fn gateway(app: &Upstream) -> Gateway {
     Gateway::start(app.address, &routes)
 }
 
-fn login(path: &str, credentials: &str) -> String {
+fn format_basic_auth_request(path: &str, credentials: &str) -> String {
     let encoded = STANDARD.encode(credentials);
     format!("GET {path} HTTP/1.1\r\nHost: a.test\r\nAuthorization: basic {encoded}\r\n\r\n")
 }
 
 #[tokio::test]
 async fn only_the_password_of_a_listed_user_passes_and_the_upstream_does_not_see_it() {
-    let app = Upstream::echo().await;
-    let gateway = gateway(&app);
-    let passed = gateway.send(&login("/", "ann:open")).await;
+    let app = MockUpstream::spawn_echo().await;
+    let gateway = start_gateway(&app);
+    let passed = gateway
+        .send_request(&format_basic_auth_request("/", "ann:open"))
+        .await;
     assert_eq!(passed.status(), 200);
-    assert!(!passed.text().to_lowercase().contains("authorization"));
+    assert!(!passed.body_text().to_lowercase().contains("authorization"));
     for (path, credentials, status) in [
         ("/", "ann:wrong", 401),
         ("/", "ann:second", 401),
@@ -39,44 +41,58 @@ async fn only_the_password_of_a_listed_user_passes_and_the_upstream_does_not_see
         ("/other", "ann:open", 401),
         ("/other", "ann:a:b", 200),
     ] {
-        let response = gateway.send(&login(path, credentials)).await;
+        let response = gateway
+            .send_request(&format_basic_auth_request(path, credentials))
+            .await;
         assert_eq!(response.status(), status, "{path} {credentials}");
     }
-    let anonymous = gateway.send(crate::tests::downstream::tls::GET).await;
+    let anonymous = gateway.send_request(crate::tests::downstream::tls::GET).await;
     assert_eq!(
-        (anonymous.status(), anonymous.field("www-authenticate").unwrap()),
+        (anonymous.status(), anonymous.header("www-authenticate").unwrap()),
         (401, r#"Basic realm="The \"lab\"""#.to_owned())
     );
-    assert_eq!(anonymous.json()["message"], "Unauthorized");
+    assert_eq!(anonymous.body_json()["message"], "Unauthorized");
 }
 
 #[tokio::test]
 async fn guesses_do_not_delay_a_user_who_has_logged_in() {
-    let app = Upstream::echo().await;
-    let gateway = gateway(&app);
-    assert_eq!(gateway.send(&login("/", "ann:open")).await.status(), 200);
+    let app = MockUpstream::spawn_echo().await;
+    let gateway = start_gateway(&app);
+    assert_eq!(
+        gateway
+            .send_request(&format_basic_auth_request("/", "ann:open"))
+            .await
+            .status(),
+        200
+    );
     let mut guesses = Vec::new();
     for number in 0..200 {
         let mut guess = gateway.connect().await;
-        guess.send(&login("/", &format!("bob:{number}"))).await;
+        guess
+            .send(&format_basic_auth_request("/", &format!("bob:{number}")))
+            .await;
         guesses.push(guess);
     }
     assert_eq!(
-        with_timeout(gateway.send(&login("/", "ann:open"))).await.status(),
+        with_timeout(gateway.send_request(&format_basic_auth_request("/", "ann:open")))
+            .await
+            .status(),
         200
     );
-    let is_waiting = |guess: &&Peer| guess.stream.try_read(&mut [0]).is_err();
+    let is_waiting = |guess: &&RawConnection| guess.stream.try_read(&mut [0]).is_err();
     assert!(guesses.iter().filter(is_waiting).count() > 100);
 }
 
 #[tokio::test]
 async fn wrong_passwords_count_as_failed_logins() {
-    let app = Upstream::echo().await;
+    let app = MockUpstream::spawn_echo().await;
     let yaml = "all_routes: {basic_auth: {users: 'ann:{PLAIN}open'}}\n\
         rules: [{name: failed, by: ip, windows: 2/year, hits: {statuses: [401]}}]\n";
     let gateway = Gateway::start(app.address, yaml);
     for (password, status) in [("open", 200), ("a", 401), ("b", 401), ("open", 429)] {
-        let response = gateway.send(&login("/", &format!("ann:{password}"))).await;
+        let response = gateway
+            .send_request(&format_basic_auth_request("/", &format!("ann:{password}")))
+            .await;
         assert_eq!(response.status(), status, "{password}");
     }
 }

@@ -11,8 +11,8 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
-use super::jwt::{final_status, get};
-use crate::tests::access_log::{next_log_line, with_access_log};
+use super::jwt::{first_non_503_status, send_get};
+use crate::tests::access_log::{next_log_line, start_with_access_log};
 use crate::tests::downstream::tls::{CertAndKey, TestCa};
 use crate::tests::*;
 
@@ -20,20 +20,20 @@ const ISSUER: &str = "https://id.test/";
 
 /// A signing key, derived from its key ID.
 #[derive(Clone, Copy)]
-struct Key(u8);
+struct TestSigningKey(u8);
 
-impl Key {
-    fn pair(self) -> Ed25519KeyPair {
+impl TestSigningKey {
+    fn key_pair(self) -> Ed25519KeyPair {
         Ed25519KeyPair::from_seed_unchecked(&[self.0; 32]).unwrap()
     }
 
     fn jwk(self) -> Value {
-        let x = URL_SAFE_NO_PAD.encode(self.pair().public_key());
+        let x = URL_SAFE_NO_PAD.encode(self.key_pair().public_key());
         json!({ "kty": "OKP", "crv": "Ed25519", "kid": self.0.to_string(), "x": x })
     }
 
     /// A token with padding, as AWS load balancers issue them. `claims` are added to a valid `iss` and `aud`.
-    fn token(self, claims: &Value) -> String {
+    fn sign_jwt(self, claims: &Value) -> String {
         let mut all = json!({ "iss": ISSUER, "aud": "api" });
         for (name, value) in claims.as_object().unwrap() {
             all[name] = value.clone();
@@ -44,16 +44,20 @@ impl Key {
             .join(".");
         format!(
             "{message}.{}",
-            URL_SAFE.encode(self.pair().sign(message.as_bytes()))
+            URL_SAFE.encode(self.key_pair().sign(message.as_bytes()))
         )
     }
 
-    fn bearer(self, claims: &Value) -> String {
-        format!("Authorization: Bearer {}", self.token(claims))
+    fn bearer_header(self, claims: &Value) -> String {
+        format!("Authorization: Bearer {}", self.sign_jwt(claims))
     }
 }
 
-async fn answer<S: AsyncRead + AsyncWrite + Unpin>(peer: &mut Peer<S>, status: u16, document: &Value) {
+async fn send_json_response<S: AsyncRead + AsyncWrite + Unpin>(
+    peer: &mut RawConnection<S>,
+    status: u16,
+    document: &Value,
+) {
     let body = document.to_string();
     peer.send(&format!(
         "HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}",
@@ -63,23 +67,23 @@ async fn answer<S: AsyncRead + AsyncWrite + Unpin>(peer: &mut Peer<S>, status: u
 }
 
 /// Publishes `keys` at `/keys`, and a discovery document for `issuer` at any other path.
-async fn provider(issuer: &'static str, keys: &Arc<Mutex<Vec<Value>>>) -> Upstream {
+async fn start_identity_provider(issuer: &'static str, keys: &Arc<Mutex<Vec<Value>>>) -> MockUpstream {
     let keys = Arc::clone(keys);
-    Upstream::spawn(move |mut peer, _| {
+    MockUpstream::spawn(move |mut peer, _| {
         let keys = Arc::clone(&keys);
         async move {
-            let Some(request) = peer.head().await else { return };
+            let Some(request) = peer.read_head().await else { return };
             let document = match request.head.starts_with("GET /keys ") {
                 true => json!({ "keys": *keys.lock().unwrap() }),
-                false => json!({ "issuer": issuer, "jwks_uri": format!("http://{}/keys", request.field("host").unwrap()) }),
+                false => json!({ "issuer": issuer, "jwks_uri": format!("http://{}/keys", request.header("host").unwrap()) }),
             };
-            answer(&mut peer, 200, &document).await;
+            send_json_response(&mut peer, 200, &document).await;
         }
     })
     .await
 }
 
-fn config(auth: &str, issuer: &str) -> String {
+fn auth_config_yaml(auth: &str, issuer: &str) -> String {
     format!(
         "all_routes: {{auth: {{{auth}}}}}\nconsumers: [{{name: app, tokens: [{{{issuer}}}]}}, {{name: guest}}]\n"
     )
@@ -87,36 +91,50 @@ fn config(auth: &str, issuer: &str) -> String {
 
 #[tokio::test]
 async fn a_new_key_never_gets_401_and_unknown_keys_do_not_flood_the_issuer() {
-    let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
-    let (upstream, provider) = (Upstream::echo().await, provider(ISSUER, &keys).await);
+    let keys = Arc::new(Mutex::new(vec![TestSigningKey(1).jwk()]));
+    let (upstream, provider) = (
+        MockUpstream::spawn_echo().await,
+        start_identity_provider(ISSUER, &keys).await,
+    );
     let issuer = format!(
         "issuer: '{ISSUER}', discovery: 'http://{}/oidc'",
         provider.address
     );
-    let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
+    let gateway = Gateway::start(upstream.address, &auth_config_yaml("from: jwt", &issuer));
     with_timeout(async {
-        assert_eq!(final_status(&gateway, "/", &Key(1).bearer(&json!({}))).await, 200);
-        keys.lock().unwrap().push(Key(2).jwk());
-        assert_eq!(final_status(&gateway, "/", &Key(2).bearer(&json!({}))).await, 200);
-        assert_eq!(provider.connections(), 4, "two fetches of two documents");
-        let expired = Key(3).bearer(&json!({ "exp": 1 }));
-        assert_eq!(get(&gateway, "/", &expired).await.status(), 401);
+        assert_eq!(
+            first_non_503_status(&gateway, "/", &TestSigningKey(1).bearer_header(&json!({}))).await,
+            200
+        );
+        keys.lock().unwrap().push(TestSigningKey(2).jwk());
+        assert_eq!(
+            first_non_503_status(&gateway, "/", &TestSigningKey(2).bearer_header(&json!({}))).await,
+            200
+        );
+        assert_eq!(provider.connection_count(), 4, "two fetches of two documents");
+        let expired = TestSigningKey(3).bearer_header(&json!({ "exp": 1 }));
+        assert_eq!(send_get(&gateway, "/", &expired).await.status(), 401);
         for id in 4..12 {
             assert_eq!(
-                get(&gateway, "/", &Key(id).bearer(&json!({}))).await.status(),
+                send_get(&gateway, "/", &TestSigningKey(id).bearer_header(&json!({})))
+                    .await
+                    .status(),
                 401
             );
         }
         // A slow machine may reach the end of the pause.
-        assert!(provider.connections() <= 6);
+        assert!(provider.connection_count() <= 6);
     })
     .await;
 }
 
 #[tokio::test]
 async fn each_rejection_has_its_reason_in_the_access_log() {
-    let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
-    let (upstream, provider) = (Upstream::echo().await, provider(ISSUER, &keys).await);
+    let keys = Arc::new(Mutex::new(vec![TestSigningKey(1).jwk()]));
+    let (upstream, provider) = (
+        MockUpstream::spawn_echo().await,
+        start_identity_provider(ISSUER, &keys).await,
+    );
     let issuer = format!(
         "issuer: '{ISSUER}', jwks: 'http://{}/keys', audience: api, claims: {{org.id: [7, 8]}}",
         provider.address
@@ -126,10 +144,16 @@ async fn each_rejection_has_its_reason_in_the_access_log() {
         - {name: short, path: /short, upstream: up, auth: {from: jwt, tokens: {lifetime_max: 1h}}}\n\
         - {name: open, path: /open, upstream: up, auth: {from: jwt, anonymous: guest}}\n";
     let auth = "from: [jwt, 'jwt:header:x-assertion']";
-    let (gateway, lines) = with_access_log(upstream.address, &(config(auth, &issuer) + routes));
-    let with = |name: &str, value: Value| Key(1).bearer(&json!({ "org": { "id": 7 }, name: value }));
+    let (gateway, lines) =
+        start_with_access_log(upstream.address, &(auth_config_yaml(auth, &issuer) + routes));
+    let with = |name: &str, value: Value| {
+        TestSigningKey(1).bearer_header(&json!({ "org": { "id": 7 }, name: value }))
+    };
     let valid = with("scope", "read admin".into());
-    let bare = format!("X-Assertion: {}", Key(1).token(&json!({ "org": { "id": 8 } })));
+    let bare = format!(
+        "X-Assertion: {}",
+        TestSigningKey(1).sign_jwt(&json!({ "org": { "id": 8 } }))
+    );
     let forged = format!("{}.AAAA", valid.rsplit_once('.').unwrap().0);
     let future = json!(99_999_999_999_u64);
     for (path, fields, status, reason) in [
@@ -149,7 +173,12 @@ async fn each_rejection_has_its_reason_in_the_access_log() {
             401,
             Some("jwt_issuer"),
         ),
-        ("/", Key(2).bearer(&json!({})), 401, Some("jwt_unknown_key")),
+        (
+            "/",
+            TestSigningKey(2).bearer_header(&json!({})),
+            401,
+            Some("jwt_unknown_key"),
+        ),
         ("/", forged.clone(), 401, Some("jwt_signature")),
         ("/", with("exp", 1.into()), 401, Some("jwt_expired")),
         ("/", with("nbf", future.clone()), 401, Some("jwt_not_yet_valid")),
@@ -166,7 +195,7 @@ async fn each_rejection_has_its_reason_in_the_access_log() {
         ("/open", forged, 200, Some("jwt_signature")),
     ] {
         assert_eq!(
-            with_timeout(final_status(&gateway, path, &fields)).await,
+            with_timeout(first_non_503_status(&gateway, path, &fields)).await,
             status,
             "{reason:?}"
         );
@@ -180,29 +209,35 @@ async fn a_multi_tenant_issuer_ties_tokens_and_keys_to_their_tenant_and_limits_e
     const TEMPLATE: &str = "https://login.test/{tenantid}/v2.0";
     let [a, b] = ["a", "b"].map(|digit| format!("{digit}1111111-2222-3333-4444-555555555555"));
     let name = |tenant: &str| TEMPLATE.replace("{tenantid}", tenant);
-    let [mut shared, mut of_a] = [Key(1).jwk(), Key(2).jwk()];
+    let [mut shared, mut of_a] = [TestSigningKey(1).jwk(), TestSigningKey(2).jwk()];
     (shared["issuer"], of_a["issuer"]) = (TEMPLATE.into(), name(&a).into());
     let keys = Arc::new(Mutex::new(vec![shared, of_a]));
-    let (upstream, provider) = (Upstream::echo().await, provider(TEMPLATE, &keys).await);
+    let (upstream, provider) = (
+        MockUpstream::spawn_echo().await,
+        start_identity_provider(TEMPLATE, &keys).await,
+    );
     let issuer = format!(
         "issuer: '{TEMPLATE}', discovery: 'http://{}/common', audience: api",
         provider.address
     );
     let rules = "rules: [{name: tenant, by: 'claim:org.id', windows: 2/year}]\n";
-    let gateway = Gateway::start(upstream.address, &(config("from: jwt", &issuer) + rules));
+    let gateway = Gateway::start(
+        upstream.address,
+        &(auth_config_yaml("from: jwt", &issuer) + rules),
+    );
     for (key, issuer, tenant, status) in [
-        (Key(1), name(&a), &*a, 200),
-        (Key(2), name(&a), &a, 200),
-        (Key(1), name(&a), &a, 429),
-        (Key(1), name(&b), &b, 200),
-        (Key(2), name(&b), &b, 401),
-        (Key(1), name(&a), &b, 401),
-        (Key(1), name("common"), "common", 401),
-        (Key(1), TEMPLATE.to_owned(), &b, 401),
+        (TestSigningKey(1), name(&a), &*a, 200),
+        (TestSigningKey(2), name(&a), &a, 200),
+        (TestSigningKey(1), name(&a), &a, 429),
+        (TestSigningKey(1), name(&b), &b, 200),
+        (TestSigningKey(2), name(&b), &b, 401),
+        (TestSigningKey(1), name(&a), &b, 401),
+        (TestSigningKey(1), name("common"), "common", 401),
+        (TestSigningKey(1), TEMPLATE.to_owned(), &b, 401),
     ] {
-        let fields = key.bearer(&json!({ "iss": issuer, "tid": tenant, "org": { "id": tenant } }));
+        let fields = key.bearer_header(&json!({ "iss": issuer, "tid": tenant, "org": { "id": tenant } }));
         assert_eq!(
-            with_timeout(final_status(&gateway, "/", &fields)).await,
+            with_timeout(first_non_503_status(&gateway, "/", &fields)).await,
             status,
             "{issuer} {tenant}"
         );
@@ -212,7 +247,10 @@ async fn a_multi_tenant_issuer_ties_tokens_and_keys_to_their_tenant_and_limits_e
 #[tokio::test]
 async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token() {
     let authority = TestCa::new();
-    let CertAndKey { cert, key } = authority.issue(&["127.0.0.1"]);
+    let CertAndKey {
+        cert_pem: cert,
+        key_pem: key,
+    } = authority.issue(&["127.0.0.1"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let tls = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -221,14 +259,14 @@ async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token()
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap())
         .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(tls));
-    let api_server = Upstream::spawn(move |peer, _| {
+    let api_server = MockUpstream::spawn(move |peer, _| {
         let accepting = acceptor.accept(peer.stream);
         async move {
-            let mut peer = Peer::new(accepting.await.unwrap());
-            let request = peer.head().await.unwrap();
-            let is_authorized = request.field("authorization").as_deref() == Some("Bearer own-token");
+            let mut peer = RawConnection::new(accepting.await.unwrap());
+            let request = peer.read_head().await.unwrap();
+            let is_authorized = request.header("authorization").as_deref() == Some("Bearer own-token");
             let status = match request
-                .field("accept")
+                .header("accept")
                 .unwrap()
                 .contains("application/jwk-set+json")
             {
@@ -236,7 +274,7 @@ async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token()
                 true => 403,
                 false => 406,
             };
-            answer(&mut peer, status, &json!({ "keys": [Key(1).jwk()] })).await;
+            send_json_response(&mut peer, status, &json!({ "keys": [TestSigningKey(1).jwk()] })).await;
         }
     })
     .await;
@@ -248,25 +286,35 @@ async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token()
         api_server.address,
         folder.display()
     );
-    let upstream = Upstream::echo().await;
-    let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = Gateway::start(upstream.address, &auth_config_yaml("from: jwt", &issuer));
     for (namespace, status) in [("shop", 200), ("other", 401)] {
-        let fields = Key(1).bearer(&json!({ "kubernetes.io": { "namespace": namespace } }));
-        assert_eq!(with_timeout(final_status(&gateway, "/", &fields)).await, status);
+        let fields = TestSigningKey(1).bearer_header(&json!({ "kubernetes.io": { "namespace": namespace } }));
+        assert_eq!(
+            with_timeout(first_non_503_status(&gateway, "/", &fields)).await,
+            status
+        );
     }
 }
 
 #[tokio::test]
 async fn client_id_replaces_aud_only_as_a_required_claim() {
-    let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
-    let (upstream, provider) = (Upstream::echo().await, provider(ISSUER, &keys).await);
+    let keys = Arc::new(Mutex::new(vec![TestSigningKey(1).jwk()]));
+    let (upstream, provider) = (
+        MockUpstream::spawn_echo().await,
+        start_identity_provider(ISSUER, &keys).await,
+    );
     let issuer = format!(
         "issuer: '{ISSUER}', jwks: 'http://{}/keys', claims: {{client_id: shop, token_use: access}}",
         provider.address
     );
-    let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
+    let gateway = Gateway::start(upstream.address, &auth_config_yaml("from: jwt", &issuer));
     for (client, status) in [("shop", 200), ("other", 401)] {
-        let fields = Key(1).bearer(&json!({ "aud": null, "token_use": "access", "client_id": client }));
-        assert_eq!(with_timeout(final_status(&gateway, "/", &fields)).await, status);
+        let fields = TestSigningKey(1)
+            .bearer_header(&json!({ "aud": null, "token_use": "access", "client_id": client }));
+        assert_eq!(
+            with_timeout(first_non_503_status(&gateway, "/", &fields)).await,
+            status
+        );
     }
 }

@@ -7,7 +7,7 @@ use ring::hmac;
 use crate::tests::*;
 
 const TOKENS_EXAMPLE: &str = include_str!("../../../../docs/examples/tokens.yaml");
-const FIXTURES: &str = include_str!("../../../auth/jwt/tests/tokens.json");
+const TOKEN_FIXTURES_JSON: &str = include_str!("../../../auth/jwt/tests/tokens.json");
 
 /// A token with `claims`, signed with `secret`.
 pub(crate) fn signed_jwt(secret: &str, claims: &str) -> String {
@@ -19,32 +19,32 @@ pub(crate) fn signed_jwt(secret: &str, claims: &str) -> String {
 }
 
 /// Returns the fixture token that is signed with `algorithm`, and its JWK.
-fn fixture(algorithm: &str) -> (String, serde_json::Value) {
-    let all: serde_json::Value = serde_json::from_str(FIXTURES).unwrap();
+fn fixture_token_and_jwk(algorithm: &str) -> (String, serde_json::Value) {
+    let all: serde_json::Value = serde_json::from_str(TOKEN_FIXTURES_JSON).unwrap();
     let mut signed_jwt = all["signed"].as_array().unwrap().iter();
     let one = signed_jwt.find(|one| one["algorithm"] == algorithm).unwrap();
     (one["token"].as_str().unwrap().to_owned(), one["jwk"].clone())
 }
 
-fn run(yaml: &str) -> Gateway {
-    Gateway::run(yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+fn start_gateway(yaml: &str) -> Gateway {
+    Gateway::start_from_yaml(yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
-pub(crate) async fn get(gateway: &Gateway, path: &str, fields: &str) -> Message {
+pub(crate) async fn send_get(gateway: &Gateway, path: &str, fields: &str) -> HttpMessage {
     let lines: String = fields
         .split('|')
         .filter(|line| !line.is_empty())
         .map(|line| format!("{line}\r\n"))
         .collect();
     gateway
-        .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
+        .send_request(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
         .await
 }
 
 /// The first status other than 503, which a slow machine returns while keys are being fetched.
-pub(crate) async fn final_status(gateway: &Gateway, path: &str, fields: &str) -> u16 {
+pub(crate) async fn first_non_503_status(gateway: &Gateway, path: &str, fields: &str) -> u16 {
     loop {
-        match get(gateway, path, fields).await.status() {
+        match send_get(gateway, path, fields).await.status() {
             503 => tokio::task::yield_now().await,
             status => return status,
         }
@@ -53,25 +53,25 @@ pub(crate) async fn final_status(gateway: &Gateway, path: &str, fields: &str) ->
 
 #[tokio::test]
 async fn each_user_of_a_token_has_a_limit_and_only_the_staff_gets_in() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let yaml = TOKENS_EXAMPLE
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9000", &upstream.address.to_string())
         .replace("id.example.com", "id.example")
         .replace("/minute", "/month");
-    let gateway = run(&yaml);
+    let gateway = start_gateway(&yaml);
     let user = |secret: &str, name: &str, more: &str| {
         let claims = format!(r#"{{"iss":"https://shop.example.com/","sub":"{name}"{more}}}"#);
         format!("Authorization: Bearer {}", signed_jwt(secret, &claims))
     };
-    let (staff, _) = fixture("ES256");
+    let (staff, _) = fixture_token_and_jwk("ES256");
     let staff = format!("Authorization: Bearer {staff}");
     with_timeout(async {
         let ann = user("a-long-random-secret", "ann", "");
         for status in [200, 200, 200, 429] {
-            assert_eq!(get(&gateway, "/", &ann).await.status(), status);
+            assert_eq!(send_get(&gateway, "/", &ann).await.status(), status);
         }
-        let bob = get(
+        let bob = send_get(
             &gateway,
             "/",
             &user("the-one-before", "bob", r#","exp":99999999999"#),
@@ -79,31 +79,31 @@ async fn each_user_of_a_token_has_a_limit_and_only_the_staff_gets_in() {
         .await;
         assert_eq!(bob.status(), 200);
         assert!(
-            bob.text().contains("x-consumer-username: shop\r\n"),
+            bob.body_text().contains("x-consumer-username: shop\r\n"),
             "{}",
-            bob.text()
+            bob.body_text()
         );
         assert!(
-            bob.text()
+            bob.body_text()
                 .contains("x-credential-identifier: https://shop.example.com/\r\n"),
             "{}",
-            bob.text()
+            bob.body_text()
         );
         for refused in [
             user("another", "eve", ""),
             user("a-long-random-secret", "eve", r#","exp":1000"#),
         ] {
-            assert_eq!(get(&gateway, "/", &refused).await.status(), 401);
+            assert_eq!(send_get(&gateway, "/", &refused).await.status(), 401);
         }
-        let refused = get(&gateway, "/admin", &user("the-one-before", "bob", "")).await;
+        let refused = send_get(&gateway, "/admin", &user("the-one-before", "bob", "")).await;
         assert_eq!(
-            (refused.status(), &refused.json()["message"]),
+            (refused.status(), &refused.body_json()["message"]),
             (403, &"You cannot consume this service".into())
         );
-        assert_eq!(get(&gateway, "/admin", &staff).await.status(), 200);
-        let nobody = get(&gateway, "/admin", "").await;
+        assert_eq!(send_get(&gateway, "/admin", &staff).await.status(), 200);
+        let nobody = send_get(&gateway, "/admin", "").await;
         assert_eq!(
-            (nobody.status(), &nobody.json()["message"]),
+            (nobody.status(), &nobody.body_json()["message"]),
             (401, &"Unauthorized".into())
         );
     })
@@ -112,13 +112,13 @@ async fn each_user_of_a_token_has_a_limit_and_only_the_staff_gets_in() {
 
 #[tokio::test]
 async fn keys_are_read_from_where_their_issuer_publishes_them() {
-    let upstream = Upstream::echo().await;
-    let (token, jwk) = fixture("RS256");
+    let upstream = MockUpstream::spawn_echo().await;
+    let (token, jwk) = fixture_token_and_jwk("RS256");
     let document = serde_json::json!({ "keys": [jwk] }).to_string();
-    let issuer = Upstream::spawn(move |mut peer, _| {
+    let issuer = MockUpstream::spawn(move |mut peer, _| {
         let document = document.clone();
         async move {
-            while let Some(request) = peer.head().await {
+            while let Some(request) = peer.read_head().await {
                 assert!(
                     request.head.starts_with("GET /jwks.json?a=b HTTP/1.1\r\n"),
                     "{}",
@@ -133,7 +133,7 @@ async fn keys_are_read_from_where_their_issuer_publishes_them() {
         }
     })
     .await;
-    let gateway = run(&format!(
+    let gateway = start_gateway(&format!(
         "node_id: a\nlisten: 127.0.0.1:0\nupstreams: [{{name: app, targets: ['http://{}']}}]\n\
          all_routes: {{auth: {{from: jwt, options_pass: true}}}}\nconsumers:\n- name: app\n  tokens:\n\
          \x20 - {{issuer: 'https://id.example/', jwks: 'http://{}/jwks.json?a=b'}}\n",
@@ -141,18 +141,20 @@ async fn keys_are_read_from_where_their_issuer_publishes_them() {
     ));
     let ours = format!("Authorization: Bearer {token}");
     with_timeout(async {
-        assert_eq!(final_status(&gateway, "/", &ours).await, 200);
-        let (other, _) = fixture("ES256");
+        assert_eq!(first_non_503_status(&gateway, "/", &ours).await, 200);
+        let (other, _) = fixture_token_and_jwk("ES256");
         assert_eq!(
-            final_status(&gateway, "/", &format!("Authorization: Bearer {other}")).await,
+            first_non_503_status(&gateway, "/", &format!("Authorization: Bearer {other}")).await,
             401
         );
-        let preflight = gateway.send("OPTIONS / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        let preflight = gateway
+            .send_request("OPTIONS / HTTP/1.1\r\nHost: a\r\n\r\n")
+            .await;
         assert_eq!(preflight.status(), 200);
     })
     .await;
     assert_eq!(
-        issuer.connections(),
+        issuer.connection_count(),
         2,
         "one fetch at startup and one for the unknown key"
     );
@@ -160,7 +162,7 @@ async fn keys_are_read_from_where_their_issuer_publishes_them() {
 
 #[tokio::test]
 async fn robots_are_kept_out_by_what_they_call_themselves() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(
         upstream.address,
         "all_routes: {user_agents: {deny: badbot, deny_robots: true}}\n",
@@ -173,7 +175,7 @@ async fn robots_are_kept_out_by_what_they_call_themselves() {
             ("User-Agent: Googlebot/2.1", 403),
             ("User-Agent: curl/8.5.0|User-Agent: badbot", 400),
         ] {
-            assert_eq!(get(&gateway, "/", fields).await.status(), status, "{fields}");
+            assert_eq!(send_get(&gateway, "/", fields).await.status(), status, "{fields}");
         }
     })
     .await;
@@ -181,8 +183,8 @@ async fn robots_are_kept_out_by_what_they_call_themselves() {
 
 #[tokio::test]
 async fn rules_see_the_identity_headers_that_the_upstream_receives() {
-    let upstream = Upstream::echo().await;
-    let gateway = run(&format!(
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_gateway(&format!(
         "node_id: a\nlisten: 127.0.0.1:0\nupstreams: [{{name: app, targets: 'http://{}'}}]\n\
          consumers:\n- {{name: a, groups: red, tokens: [{{issuer: a, secret: s}}]}}\n\
          - {{name: b, groups: red, tokens: [{{issuer: b, secret: s}}]}}\n\
@@ -226,7 +228,7 @@ async fn rules_see_the_identity_headers_that_the_upstream_receives() {
         ] {
             for status in statuses {
                 assert_eq!(
-                    get(&gateway, path, &headers).await.status(),
+                    send_get(&gateway, path, &headers).await.status(),
                     *status,
                     "{path} {headers}"
                 );

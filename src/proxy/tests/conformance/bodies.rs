@@ -28,14 +28,14 @@ impl Body for ChannelBody {
     }
 }
 
-fn gateway(upstream: &Upstream) -> Gateway {
+fn start_gateway(upstream: &MockUpstream) -> Gateway {
     let target = upstream.address;
     let yaml =
         format!("proxy:\n  body_bytes_max: 10\nupstreams:\n  - name: up\n    targets: [http://{target}]\n");
-    Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+    Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
-fn request(method: Method) -> (mpsc::UnboundedSender<&'static str>, Request<ChannelBody>) {
+fn streaming_request(method: Method) -> (mpsc::UnboundedSender<&'static str>, Request<ChannelBody>) {
     let (pieces, body) = mpsc::unbounded_channel();
     let request = Request::builder().method(method).uri("http://h2.test/");
     (pieces, request.body(ChannelBody(body)).unwrap())
@@ -43,14 +43,14 @@ fn request(method: Method) -> (mpsc::UnboundedSender<&'static str>, Request<Chan
 
 #[tokio::test]
 async fn a_body_without_a_length_is_held_to_the_bound_while_it_is_passed_on() {
-    let recorder = Recorder::new().await;
-    let gateway = gateway(&recorder.upstream);
+    let recorder = RecordingUpstream::new().await;
+    let gateway = start_gateway(&recorder.upstream);
     with_timeout(async {
         let mut client = gateway.connect_http2().await;
         // The body of a PUT is kept for another try, that of a POST is not.
         for method in [Method::POST, Method::PUT] {
             for (last, status) in [("9", 200), ("9x", 413)] {
-                let (pieces, request) = request(method.clone());
+                let (pieces, request) = streaming_request(method.clone());
                 let sent = tokio::spawn(client.send_request(request));
                 pieces.send("012345678").unwrap();
                 pieces.send(last).unwrap();
@@ -61,7 +61,7 @@ async fn a_body_without_a_length_is_held_to_the_bound_while_it_is_passed_on() {
                 drop(held);
             }
         }
-        let upstream = String::from_utf8(recorder.take()).unwrap();
+        let upstream = String::from_utf8(recorder.take_received_bytes()).unwrap();
         assert_eq!(upstream.matches("\r\n0\r\n").count(), 2, "{upstream}");
         assert!(!upstream.contains("9x"), "{upstream}");
     })
@@ -73,9 +73,9 @@ async fn a_body_without_a_length_is_held_to_the_bound_while_it_is_passed_on() {
 
 #[tokio::test]
 async fn a_body_that_exceeds_the_bound_after_the_response_has_begun_resets_its_stream_alone() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
         if peer
-            .head()
+            .read_head()
             .await
             .is_some_and(|request| request.head.starts_with("GET"))
         {
@@ -83,20 +83,20 @@ async fn a_body_that_exceeds_the_bound_after_the_response_has_begun_resets_its_s
         }
         peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n")
             .await;
-        while peer.fill().await {}
+        while peer.fill_read_buffer().await {}
     })
     .await;
-    let gateway = gateway(&upstream);
+    let gateway = start_gateway(&upstream);
     with_timeout(async {
         let mut client = gateway.connect_http2().await;
-        let (pieces, post) = request(Method::POST);
+        let (pieces, post) = streaming_request(Method::POST);
         let sent = tokio::spawn(client.send_request(post));
         pieces.send("0123456789").unwrap();
         let mut body = sent.await.unwrap().unwrap().into_body();
         assert_eq!(body.frame().await.unwrap().unwrap().into_data().unwrap(), "ok");
         pieces.send("x").unwrap();
         body.frame().await.unwrap().expect_err("the response breaks off");
-        let (pieces, get) = request(Method::GET);
+        let (pieces, get) = streaming_request(Method::GET);
         drop(pieces);
         assert_eq!(client.send_request(get).await.unwrap().status(), 200);
     })

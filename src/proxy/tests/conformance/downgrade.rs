@@ -6,13 +6,13 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full, StreamBody};
 use hyper::body::Frame;
 
-use super::requests::check_upstream;
+use super::requests::check_forwarded_requests;
 use super::*;
 
 type TestBody = UnsyncBoxBody<Bytes, std::convert::Infallible>;
 
 /// Headers that HTTP/2 allows: the name, the value, and any text that must not reach the upstream.
-const FIELDS: &[(&str, &str, &str)] = &[
+const HTTP2_HEADER_CASES: &[(&str, &str, &str)] = &[
     ("x-plain", "1", ""),
     ("x-empty", "", ""),
     ("te", "trailers", ""),
@@ -29,7 +29,7 @@ const FIELDS: &[(&str, &str, &str)] = &[
 ];
 
 /// Bodies: none, one of a known length, one of an unknown one, and one with trailers.
-fn bodies() -> [(&'static str, TestBody); 4] {
+fn request_body_cases() -> [(&'static str, TestBody); 4] {
     let pieces = |last: Frame<Bytes>| {
         let frames = [Frame::data(Bytes::from_static(b"0\r\n\r\nGET /smuggled")), last];
         StreamBody::new(futures_util::stream::iter(frames.map(Ok))).boxed_unsync()
@@ -53,7 +53,7 @@ fn bodies() -> [(&'static str, TestBody); 4] {
 
 #[tokio::test]
 async fn each_request_over_http2_is_one_compliant_request_over_http1() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let gateway = Gateway::start(recorder.upstream.address, "");
     let mut failures = Vec::new();
     let mut count = 0;
@@ -62,8 +62,8 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
         for method in [
             "GET", "HEAD", "OPTIONS", "DELETE", "POST", "PUT", "PATCH", "PROPFIND",
         ] {
-            for (name, value, hidden) in FIELDS {
-                for (kind, body) in bodies() {
+            for (name, value, hidden) in HTTP2_HEADER_CASES {
+                for (kind, body) in request_body_cases() {
                     let method: Method = method.parse().unwrap();
                     // Passed on as it comes, though servers disagree about what it means.
                     if kind != "empty" && matches!(method, Method::GET | Method::HEAD) {
@@ -78,7 +78,7 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
                     let response = sender.send_request(request).await.unwrap();
                     assert_eq!(response.status(), 200, "{method} {name} {kind}");
                     response.into_body().collect().await.unwrap();
-                    let upstream = recorder.take();
+                    let upstream = recorder.take_received_bytes();
                     let hidden = format!("!{hidden}");
                     let mut seen = vec!["host: a.test\r\n"];
                     seen.extend((hidden.len() > 1).then_some(&*hidden));
@@ -87,7 +87,7 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
                     // HTTP/1 has trailers where the head names them.
                     let has_trailer = *name == "trailer" && kind == "trailers";
                     seen.extend(has_trailer.then_some("\r\n0\r\nx-sum: 42\r\n\r\n"));
-                    if let Err(failure) = check_upstream(&upstream, &seen) {
+                    if let Err(failure) = check_forwarded_requests(&upstream, &seen) {
                         failures.push(format!("{method} {name}, {kind} body: {failure}"));
                     }
                     let requests = upstream.windows(6).filter(|text| text == b" /x/%7").count();
@@ -104,7 +104,7 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
 
 #[tokio::test]
 async fn connect_and_trace_are_refused_over_http2_too() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let gateway = Gateway::start(recorder.upstream.address, "");
     with_timeout(async {
         let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
@@ -115,13 +115,13 @@ async fn connect_and_trace_are_refused_over_http2_too() {
         }
     })
     .await;
-    assert_eq!(recorder.upstream.connections(), 0);
+    assert_eq!(recorder.upstream.connection_count(), 0);
 }
 
 /// The `http` crate accepts more paths than the HTTP/1 validator does.
 #[tokio::test]
 async fn a_target_means_the_same_over_http1_and_http2() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let gateway = Gateway::start(recorder.upstream.address, "");
     with_timeout(async {
         let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
@@ -136,12 +136,12 @@ async fn a_target_means_the_same_over_http1_and_http2() {
             let request = Request::get(uri).body(Empty::new()).unwrap();
             let response = sender.send_request(request).await.unwrap();
             assert_eq!(response.status(), status, "{target} over HTTP/2");
-            let over_http2 = recorder.take();
+            let over_http2 = recorder.take_received_bytes();
             let answer = gateway
-                .send(&format!("GET {target} HTTP/1.1\r\nhost: a.test\r\n\r\n"))
+                .send_request(&format!("GET {target} HTTP/1.1\r\nhost: a.test\r\n\r\n"))
                 .await;
             assert_eq!(answer.status(), status, "{target} over HTTP/1");
-            for upstream in [over_http2, recorder.take()] {
+            for upstream in [over_http2, recorder.take_received_bytes()] {
                 let asked = String::from_utf8(upstream).unwrap();
                 assert_eq!(asked.split(' ').nth(1).unwrap_or_default(), expected);
             }
@@ -153,15 +153,15 @@ async fn a_target_means_the_same_over_http1_and_http2() {
 /// Weir's own requests must pass the same checks as those of clients.
 #[tokio::test]
 async fn health_is_asked_for_by_a_compliant_request() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let health = "    health: {path: '/health?deep=1', interval: 20ms}\n";
     let _gateway = Gateway::start(recorder.upstream.address, health);
     eventually("it is asked for", async || {
-        !recorder.bytes.lock().unwrap().is_empty()
+        !recorder.received_bytes.lock().unwrap().is_empty()
     })
     .await;
-    let judged = check_upstream(
-        &recorder.take(),
+    let judged = check_forwarded_requests(
+        &recorder.take_received_bytes(),
         &["GET /health?deep=1 HTTP/1.1\r\n", "\r\nhost: "],
     );
     assert_eq!(judged, Ok(()));

@@ -13,40 +13,43 @@ use std::sync::Mutex;
 use super::*;
 
 /// An upstream that records every byte it receives, and responds to each complete request.
-struct Recorder {
-    upstream: Upstream,
-    bytes: Arc<Mutex<Vec<u8>>>,
+struct RecordingUpstream {
+    upstream: MockUpstream,
+    received_bytes: Arc<Mutex<Vec<u8>>>,
 }
 
-impl Recorder {
+impl RecordingUpstream {
     async fn new() -> Self {
         let bytes = Arc::new(Mutex::new(Vec::new()));
         let log = Arc::clone(&bytes);
-        let upstream = Upstream::spawn(move |peer, _| record(peer, Arc::clone(&log))).await;
-        Self { upstream, bytes }
+        let upstream = MockUpstream::spawn(move |peer, _| record_and_respond(peer, Arc::clone(&log))).await;
+        Self {
+            upstream,
+            received_bytes: bytes,
+        }
     }
 
     /// Returns the bytes received since the last call.
-    fn take(&self) -> Vec<u8> {
-        std::mem::take(&mut self.bytes.lock().unwrap())
+    fn take_received_bytes(&self) -> Vec<u8> {
+        std::mem::take(&mut self.received_bytes.lock().unwrap())
     }
 }
 
-async fn record(mut peer: Peer, log: Arc<Mutex<Vec<u8>>>) {
+async fn record_and_respond(mut peer: RawConnection, log: Arc<Mutex<Vec<u8>>>) {
     let mut logged = 0;
-    while peer.fill().await {
-        log.lock().unwrap().extend_from_slice(&peer.unread[logged..]);
-        logged = peer.unread.len();
-        while let Some(length) = message_length(&peer.unread) {
-            peer.unread.drain(..length);
-            logged = peer.unread.len();
+    while peer.fill_read_buffer().await {
+        log.lock().unwrap().extend_from_slice(&peer.read_buffer[logged..]);
+        logged = peer.read_buffer.len();
+        while let Some(length) = first_request_length(&peer.read_buffer) {
+            peer.read_buffer.drain(..length);
+            logged = peer.read_buffer.len();
             peer.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
         }
     }
 }
 
 /// The length of the first whole request in `bytes`, as Weir writes them.
-fn message_length(bytes: &[u8]) -> Option<usize> {
+fn first_request_length(bytes: &[u8]) -> Option<usize> {
     let find = |from: usize, what: &[u8]| {
         let rest = bytes.get(from..)?;
         let at = rest.windows(what.len()).position(|window| window == what)?;

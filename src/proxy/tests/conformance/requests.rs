@@ -7,11 +7,11 @@ use http_desync_guardian::RequestSafetyTier;
 use http_desync_guardian::request_analyzer::HttpRequestData;
 
 use super::*;
-use ConnectionState::{Closed, Open};
+use ExpectedConnectionState::{Closed, Open};
 
 /// The expected state of the connection after the responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ConnectionState {
+enum ExpectedConnectionState {
     /// The connection serves another request correctly.
     Open,
     /// The connection is closed, without further data.
@@ -20,16 +20,16 @@ enum ConnectionState {
 
 /// The RFC section, the client's bytes, the expected statuses, the connection's final state, and substrings that the upstream
 /// must receive (or, with `!`, must not). Without substrings, nothing may reach the upstream.
-type Case = (
+type RequestCase = (
     &'static str,
     &'static [u8],
     &'static [u16],
-    ConnectionState,
+    ExpectedConnectionState,
     &'static [&'static str],
 );
 
 #[rustfmt::skip]
-const FRAMING_CASES: &[Case] = &[
+const FRAMING_CASES: &[RequestCase] = &[
     ("9112 6.1", b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", &[400], Closed, &[]),
     ("9112 6.1", b"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n", &[400], Closed, &[]),
     ("9112 6.1", b"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nContent-Length: 0\r\n\r\n0\r\n\r\n", &[400], Closed, &[]),
@@ -79,7 +79,7 @@ const FRAMING_CASES: &[Case] = &[
 ];
 
 #[rustfmt::skip]
-const CHUNK_CASES: &[Case] = &[
+const CHUNK_CASES: &[RequestCase] = &[
     ("9112 7.1.1", b"5;\r\nhello\r\n0\r\n\r\n", &[400], Closed, &[]),
     ("9112 7.1", b"5 \r\nhello\r\n0\r\n\r\n", &[400], Closed, &[]),
     ("9112 7.1", b"5\t\r\nhello\r\n0\r\n\r\n", &[400], Closed, &[]),
@@ -116,7 +116,7 @@ const CHUNK_CASES: &[Case] = &[
 ];
 
 #[rustfmt::skip]
-const LINE_CASES: &[Case] = &[
+const REQUEST_LINE_CASES: &[RequestCase] = &[
     ("9112 2.2", b"GET / HTTP/1.1\nHost: a\n\n", &[400], Closed, &[]),
     ("9112 2.2", b"GET / HTTP/1.1\nHost: a\r\n\r\n", &[400], Closed, &[]),
     ("9112 2.2", b"GET / HTTP/1.1\r\nHost: a\n\r\n", &[400], Closed, &[]),
@@ -167,7 +167,7 @@ const LINE_CASES: &[Case] = &[
 ];
 
 #[rustfmt::skip]
-const TARGET_CASES: &[Case] = &[
+const REQUEST_TARGET_CASES: &[RequestCase] = &[
     ("9112 3.2", b"GET foo HTTP/1.1\r\nHost: a\r\n\r\n", &[400], Closed, &[]),
     ("9112 3.2.3", b"GET a:80 HTTP/1.1\r\nHost: a\r\n\r\n", &[400], Closed, &[]),
     ("9112 3.2.4", b"GET * HTTP/1.1\r\nHost: a\r\n\r\n", &[400], Closed, &[]),
@@ -225,7 +225,7 @@ const TARGET_CASES: &[Case] = &[
 ];
 
 #[rustfmt::skip]
-const HEADER_CASES: &[Case] = &[
+const HEADER_CASES: &[RequestCase] = &[
     ("9110 10.1.1", b"GET / HTTP/1.1\r\nHost: a\r\nExpect: foo\r\n\r\n", &[417], Open, &[]),
     ("9110 10.1.1", b"GET / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue, foo\r\n\r\n", &[417], Open, &[]),
     ("9110 10.1.1", b"POST / HTTP/1.1\r\nHost: a\r\nExpect: foo\r\nContent-Length: 2\r\n\r\nhi", &[417], Open, &[]),
@@ -244,24 +244,30 @@ const HEADER_CASES: &[Case] = &[
 
 #[tokio::test]
 async fn each_request_has_its_status_and_nothing_ambiguous_reaches_the_upstream() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let gateway = Gateway::start(recorder.upstream.address, "");
-    let chunked = |(section, body, statuses, after, seen): &Case| {
+    let chunked = |(section, body, statuses, after, seen): &RequestCase| {
         let head: &[u8] =
             b"POST / HTTP/1.1\r\nHost: a\r\nTrailer: X-Sum, X-Forwarded-For, X_Real_IP, Forwarded\r\n\
             Transfer-Encoding: chunked\r\n\r\n";
         (*section, [head, body].concat(), *statuses, *after, *seen)
     };
-    let plain =
-        |(section, bytes, statuses, after, seen): &Case| (*section, bytes.to_vec(), *statuses, *after, *seen);
+    let plain = |(section, bytes, statuses, after, seen): &RequestCase| {
+        (*section, bytes.to_vec(), *statuses, *after, *seen)
+    };
     let cases: Vec<_> = CHUNK_CASES
         .iter()
         .map(chunked)
         .chain(
-            [FRAMING_CASES, LINE_CASES, TARGET_CASES, HEADER_CASES]
-                .concat()
-                .iter()
-                .map(plain),
+            [
+                FRAMING_CASES,
+                REQUEST_LINE_CASES,
+                REQUEST_TARGET_CASES,
+                HEADER_CASES,
+            ]
+            .concat()
+            .iter()
+            .map(plain),
         )
         .collect();
     assert!(cases.len() >= 120, "{}", cases.len());
@@ -269,7 +275,7 @@ async fn each_request_has_its_status_and_nothing_ambiguous_reaches_the_upstream(
     for (section, bytes, statuses, after, seen) in cases {
         let played = run_case(&gateway, &recorder, &bytes, statuses, after);
         let judged = match tokio::time::timeout(Duration::from_secs(10), played).await {
-            Ok(Ok(upstream)) => check_upstream(&upstream, seen),
+            Ok(Ok(upstream)) => check_forwarded_requests(&upstream, seen),
             Ok(Err(failure)) => Err(failure),
             Err(_) => Err("it hangs".to_owned()),
         };
@@ -283,52 +289,54 @@ async fn each_request_has_its_status_and_nothing_ambiguous_reaches_the_upstream(
 /// Sends `bytes`, and returns the bytes that reached the upstream, or a description of the mismatch.
 async fn run_case(
     gateway: &Gateway,
-    recorder: &Recorder,
+    recorder: &RecordingUpstream,
     bytes: &[u8],
     statuses: &[u16],
-    after: ConnectionState,
+    after: ExpectedConnectionState,
 ) -> Result<Vec<u8>, String> {
     let mut client = gateway.connect().await;
     client.stream.write_all(bytes).await.unwrap();
     for expected in statuses {
-        let status = status(&mut client).await;
+        let status = read_response_status(&mut client).await;
         if status != Some(*expected) {
             return Err(format!("{status:?} for {expected}"));
         }
     }
-    let mut upstream = recorder.take();
+    let mut upstream = recorder.take_received_bytes();
     match after {
-        Closed if !client.is_at_end().await => return Err(format!("open: {:?}", client.unread)),
+        Closed if !client.is_at_eof().await => return Err(format!("open: {:?}", client.read_buffer)),
         Closed => {}
         Open => {
             client.send("GET /in-step HTTP/1.1\r\nHost: a\r\n\r\n").await;
-            let status = status(&mut client).await;
+            let status = read_response_status(&mut client).await;
             if status != Some(200) {
                 return Err(format!("{status:?} for the next request"));
             }
-            upstream.extend(recorder.take());
+            upstream.extend(recorder.take_received_bytes());
         }
     }
     // What was held up on its way would come before this.
-    let last = gateway.send("GET /after HTTP/1.1\r\nHost: a\r\n\r\n").await;
+    let last = gateway
+        .send_request("GET /after HTTP/1.1\r\nHost: a\r\n\r\n")
+        .await;
     assert_eq!(last.status(), 200);
-    upstream.extend(recorder.take());
+    upstream.extend(recorder.take_received_bytes());
     Ok(upstream)
 }
 
 /// The status of the next response, which is read to its end.
-async fn status(client: &mut Peer) -> Option<u16> {
-    let head = client.head().await?;
-    if let Some(length) = head.field("content-length") {
+async fn read_response_status(client: &mut RawConnection) -> Option<u16> {
+    let head = client.read_head().await?;
+    if let Some(length) = head.header("content-length") {
         client.read_exact(length.parse().unwrap()).await;
     }
     Some(head.status())
 }
 
 /// Checks that each request in `upstream` is compliant according to an independent parser, and has the expected substrings.
-pub(super) fn check_upstream(mut upstream: &[u8], expected: &[&str]) -> Result<(), String> {
+pub(super) fn check_forwarded_requests(mut upstream: &[u8], expected: &[&str]) -> Result<(), String> {
     let mut texts = Vec::new();
-    while let Some(length) = message_length(upstream) {
+    while let Some(length) = first_request_length(upstream) {
         let (message, rest) = upstream.split_at(length);
         let head = message.windows(4).position(|end| end == b"\r\n\r\n").unwrap() + 4;
         let result = HttpRequestData::analyze_raw_request(&message[..head]);
@@ -360,26 +368,26 @@ pub(super) fn check_upstream(mut upstream: &[u8], expected: &[&str]) -> Result<(
 
 #[tokio::test]
 async fn a_body_that_breaks_off_after_its_head_went_on_is_never_completed_upstream() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let gateway = Gateway::start(recorder.upstream.address, "");
     with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3\r\none\r\n")
             .await;
-        while !String::from_utf8_lossy(&recorder.bytes.lock().unwrap()).contains("one") {
+        while !String::from_utf8_lossy(&recorder.received_bytes.lock().unwrap()).contains("one") {
             tokio::task::yield_now().await;
         }
         client
             .send("5;\r\nhello\r\n0\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n")
             .await;
-        let response = client.receive().await;
+        let response = client.read_message().await;
         assert_eq!(response.status(), 400, "{}", response.head);
-        assert_eq!(response.json()["message"], "invalid chunk extension");
-        assert!(client.is_at_end().await);
+        assert_eq!(response.body_json()["message"], "invalid chunk extension");
+        assert!(client.is_at_eof().await);
     })
     .await;
-    let upstream = String::from_utf8(recorder.take()).unwrap();
+    let upstream = String::from_utf8(recorder.take_received_bytes()).unwrap();
     assert!(
         !upstream.contains("hello") && !upstream.contains("\r\n0\r\n"),
         "{upstream}"
@@ -388,13 +396,13 @@ async fn a_body_that_breaks_off_after_its_head_went_on_is_never_completed_upstre
 
 #[tokio::test]
 async fn requests_over_the_limits_are_told_so() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let yaml = format!(
         "proxy:\n  request_line_bytes_max: 1024\n  header_bytes_max: 8192\n  headers_max: 8\n  body_bytes_max: 10\n\
          upstreams:\n  - name: up\n    targets: [http://{}]\n",
         recorder.upstream.address
     );
-    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let post = "POST / HTTP/1.1\r\nHost: a\r\n";
     let chunked = format!("{post}Transfer-Encoding: chunked\r\n\r\n");
     let long = "x".repeat(1024);
@@ -424,9 +432,9 @@ async fn requests_over_the_limits_are_told_so() {
     ];
     with_timeout(async {
         for (request, status) in table {
-            let response = gateway.send(&request).await;
+            let response = gateway.send_request(&request).await;
             assert_eq!(response.status(), status, "{}", &request[..80.min(request.len())]);
-            let upstream = recorder.take();
+            let upstream = recorder.take_received_bytes();
             assert_eq!(upstream.is_empty(), status != 200);
         }
         let mut sender = gateway.connect_http2().await;
@@ -454,12 +462,12 @@ async fn requests_over_the_limits_are_told_so() {
 
 #[tokio::test]
 async fn cookies_over_http2_are_one_field_of_all_their_bytes() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let yaml = format!(
         "proxy:\n  header_bytes_max: 8192\n  headers_max: 8\nupstreams:\n  - name: up\n    targets: [http://{}]\n",
         recorder.upstream.address
     );
-    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         let mut sender = gateway.connect_http2().await;
         for (cookies, bytes, others, status) in [(150, 1, 7, 200), (150, 1, 8, 431), (150, 50, 0, 431)] {
@@ -480,25 +488,25 @@ async fn cookies_over_http2_are_one_field_of_all_their_bytes() {
         }
     })
     .await;
-    let upstream = String::from_utf8(recorder.take()).unwrap();
+    let upstream = String::from_utf8(recorder.take_received_bytes()).unwrap();
     assert_eq!(upstream.matches("cookie: ").count(), 1, "{upstream}");
     assert!(upstream.contains("; c149=x\r\n"), "{upstream}");
 }
 
 #[tokio::test]
 async fn the_example_of_the_documentation_runs_with_its_limits() {
-    let recorder = Recorder::new().await;
+    let recorder = RecordingUpstream::new().await;
     let yaml = include_str!("../../../../docs/examples/http.yaml")
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9000", &recorder.upstream.address.to_string());
-    let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let post = |length: usize| format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n");
     with_timeout(async {
         let whole = format!("{}{}", post(1 << 20), "x".repeat(1 << 20));
-        assert_eq!(gateway.send(&whole).await.status(), 200);
-        assert_eq!(gateway.send(&post((1 << 20) + 1)).await.status(), 413);
+        assert_eq!(gateway.send_request(&whole).await.status(), 200);
+        assert_eq!(gateway.send_request(&post((1 << 20) + 1)).await.status(), 413);
         let long = format!("GET /{} HTTP/1.1\r\nHost: a\r\n\r\n", "x".repeat(4096));
-        assert_eq!(gateway.send(&long).await.status(), 414);
+        assert_eq!(gateway.send_request(&long).await.status(), 414);
     })
     .await;
 }

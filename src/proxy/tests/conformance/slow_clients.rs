@@ -4,18 +4,18 @@ use super::*;
 use crate::tests::downstream::tls::GET;
 
 /// Starts a gateway for `upstream`, with the timeouts in `proxy`.
-pub(super) fn gateway(proxy: &str, upstream: &Upstream) -> Gateway {
+pub(super) fn start_gateway(proxy: &str, upstream: &MockUpstream) -> Gateway {
     let yaml = format!(
         "proxy:\n{proxy}upstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
     );
-    Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+    Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
 #[tokio::test]
 async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408() {
-    let upstream = Recorder::new().await.upstream;
-    let gateway = gateway("  body_timeout: 200ms\n  body_rate_min: 1000\n", &upstream);
+    let upstream = RecordingUpstream::new().await.upstream;
+    let gateway = start_gateway("  body_timeout: 200ms\n  body_rate_min: 1000\n", &upstream);
     with_timeout(async {
         let mut silent = gateway.connect().await;
         silent
@@ -26,9 +26,9 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408() {
             .send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab")
             .await;
         for client in [&mut silent, &mut chunked] {
-            let response = client.receive().await;
+            let response = client.read_message().await;
             assert_eq!(response.status(), 408, "{}", response.head);
-            assert!(client.is_at_end().await);
+            assert!(client.is_at_eof().await);
         }
         let mut slow = gateway.connect().await;
         slow.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n")
@@ -53,9 +53,9 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408() {
 
 #[tokio::test]
 async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while peer.fill().await {
-            if peer.unread.ends_with(b"\r\nabcd") {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while peer.fill_read_buffer().await {
+            if peer.read_buffer.ends_with(b"\r\nabcd") {
                 peer.send("HTTP/1.1 204 No Content\r\n\r\n").await;
             }
         }
@@ -66,12 +66,12 @@ async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
          upstreams: [{{name: up, targets: ['http://{}'], connections_max: 1, pending_timeout: 1m}}]\n",
         upstream.address
     );
-    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         let mut first = gateway.connect().await;
         first.send(GET).await;
         eventually("the first has the connection", async || {
-            upstream.connections() == 1
+            upstream.connection_count() == 1
         })
         .await;
         let mut waiting = gateway.connect().await;
@@ -79,21 +79,21 @@ async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
             .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nab")
             .await;
         // Many times what a body may take, by the worker's own clock.
-        assert!(gateway.connect().await.is_at_end().await);
+        assert!(gateway.connect().await.is_at_eof().await);
         waiting.send("cd").await;
         drop(first);
-        assert_eq!(waiting.receive().await.status(), 204);
+        assert_eq!(waiting.read_message().await.status(), 204);
     })
     .await;
 }
 
 /// Starts an upstream that sends an endless body, and signals when a write fails.
-async fn endless_upstream() -> (Upstream, tokio::sync::mpsc::UnboundedReceiver<()>) {
+async fn start_endless_body_upstream() -> (MockUpstream, tokio::sync::mpsc::UnboundedReceiver<()>) {
     let (left, leaves) = tokio::sync::mpsc::unbounded_channel();
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let left = left.clone();
         async move {
-            peer.head().await;
+            peer.read_head().await;
             let length = 1_u64 << 40;
             peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n"))
                 .await;
@@ -107,7 +107,7 @@ async fn endless_upstream() -> (Upstream, tokio::sync::mpsc::UnboundedReceiver<(
 }
 
 /// Whether the kernel has the gateway's socket, in any state, for the connection from port `client`.
-fn has_socket(gateway: &Gateway, client: u16) -> bool {
+fn has_socket_to_client(gateway: &Gateway, client: u16) -> bool {
     let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
     let local = format!(":{:04X}", gateway.address().port());
     let remote = format!(":{client:04X}");
@@ -120,16 +120,16 @@ fn has_socket(gateway: &Gateway, client: u16) -> bool {
 
 #[tokio::test]
 async fn a_client_that_takes_nothing_or_little_of_its_response_is_reset_and_nothing_is_kept_for_it() {
-    let (upstream, mut leaves) = endless_upstream().await;
+    let (upstream, mut leaves) = start_endless_body_upstream().await;
     // 1 MiB a second, which no client reaches that pauses after each KiB.
-    let gateway = gateway("  send_timeout: 300ms\n  send_rate_min: 1048576\n", &upstream);
+    let gateway = start_gateway("  send_timeout: 300ms\n  send_rate_min: 1048576\n", &upstream);
     with_timeout(async {
         for takes_little in [false, true] {
             let mut client = gateway.connect().await;
             let port = client.stream.local_addr().unwrap().port();
             client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
-            client.head().await.unwrap();
-            assert!(has_socket(&gateway, port));
+            client.read_head().await.unwrap();
+            assert!(has_socket_to_client(&gateway, port));
             let mut space = [0; 1024];
             let trickle = async {
                 while takes_little && client.stream.read(&mut space).await.is_ok() {
@@ -150,7 +150,7 @@ async fn a_client_that_takes_nothing_or_little_of_its_response_is_reset_and_noth
                 }
             };
             assert_eq!(end, std::io::ErrorKind::ConnectionReset);
-            assert!(!has_socket(&gateway, port));
+            assert!(!has_socket_to_client(&gateway, port));
         }
     })
     .await;
@@ -158,8 +158,8 @@ async fn a_client_that_takes_nothing_or_little_of_its_response_is_reset_and_noth
 
 #[tokio::test]
 async fn a_client_that_opens_its_windows_of_http2_by_little_is_cut_off() {
-    let (upstream, mut leaves) = endless_upstream().await;
-    let gateway = gateway("  send_timeout: 300ms\n  send_rate_min: 1048576\n", &upstream);
+    let (upstream, mut leaves) = start_endless_body_upstream().await;
+    let gateway = start_gateway("  send_timeout: 300ms\n  send_rate_min: 1048576\n", &upstream);
     with_timeout(async {
         let stream = TcpStream::connect(gateway.address()).await.unwrap();
         let mut builder = h2::client::Builder::new();
@@ -188,28 +188,28 @@ async fn a_client_that_opens_its_windows_of_http2_by_little_is_cut_off() {
 
 #[tokio::test]
 async fn a_tunnel_counts_as_a_connection_to_its_end() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
-            if request.field("upgrade").is_none() {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
+            if request.header("upgrade").is_none() {
                 peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
                 continue;
             }
             peer.send("HTTP/1.1 101 x\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n")
                 .await;
-            while peer.fill().await {
-                let echoed = String::from_utf8(std::mem::take(&mut peer.unread)).unwrap();
+            while peer.fill_read_buffer().await {
+                let echoed = String::from_utf8(std::mem::take(&mut peer.read_buffer)).unwrap();
                 peer.send(&echoed).await;
             }
         }
     })
     .await;
-    let gateway = gateway("  connections_max: 1\n", &upstream);
+    let gateway = start_gateway("  connections_max: 1\n", &upstream);
     with_timeout(async {
         let mut tunnel = gateway.connect().await;
         tunnel
             .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n")
             .await;
-        assert_eq!(tunnel.head().await.unwrap().status(), 101);
+        assert_eq!(tunnel.read_head().await.unwrap().status(), 101);
         let mut next = gateway.connect().await;
         next.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         // In the time of so many turns of the worker, it would have been accepted.
@@ -220,16 +220,16 @@ async fn a_tunnel_counts_as_a_connection_to_its_end() {
         assert_eq!(gateway.metrics().connections, 1);
         assert!(next.stream.try_read(&mut [0; 1]).is_err());
         drop(tunnel);
-        assert_eq!(next.receive().await.status(), 200);
+        assert_eq!(next.read_message().await.status(), 200);
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_tunnel_that_is_silent_and_a_connection_without_requests_are_closed() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
-            let answer = match request.field("upgrade") {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
+            let answer = match request.header("upgrade") {
                 None => "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n",
                 Some(_) => "HTTP/1.1 101 x\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n",
             };
@@ -237,7 +237,7 @@ async fn a_tunnel_that_is_silent_and_a_connection_without_requests_are_closed() 
         }
     })
     .await;
-    let gateway = gateway(
+    let gateway = start_gateway(
         "  tunnel_timeout: 200ms\n  keep_alive_timeout: 200ms\n  header_read_timeout: 200ms\n",
         &upstream,
     );
@@ -247,8 +247,8 @@ async fn a_tunnel_that_is_silent_and_a_connection_without_requests_are_closed() 
             client
                 .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{upgrade}\r\n"))
                 .await;
-            client.receive().await;
-            assert!(client.is_at_end().await);
+            client.read_message().await;
+            assert!(client.is_at_eof().await);
         }
     })
     .await;
@@ -257,8 +257,8 @@ async fn a_tunnel_that_is_silent_and_a_connection_without_requests_are_closed() 
 
 #[tokio::test]
 async fn a_connection_without_requests_lasts_for_its_own_time_and_ends_politely() {
-    let upstream = Recorder::new().await.upstream;
-    let gateway = gateway(
+    let upstream = RecordingUpstream::new().await.upstream;
+    let gateway = start_gateway(
         "  header_read_timeout: 100ms\n  keep_alive_timeout: 3s\n",
         &upstream,
     );
@@ -266,7 +266,7 @@ async fn a_connection_without_requests_lasts_for_its_own_time_and_ends_politely(
     with_timeout(async {
         let mut kept = gateway.connect().await;
         kept.send(get).await;
-        assert_eq!(kept.receive().await.status(), 200);
+        assert_eq!(kept.read_message().await.status(), 200);
         let stream = TcpStream::connect(gateway.address()).await.unwrap();
         let (mut sender, connection) = h2::client::handshake(stream).await.unwrap();
         let connection = tokio::spawn(connection);
@@ -277,14 +277,14 @@ async fn a_connection_without_requests_lasts_for_its_own_time_and_ends_politely(
         for _ in 0..2 {
             let mut halted = gateway.connect().await;
             halted.send("GET / HT").await;
-            halted.head().await;
-            assert!(halted.is_at_end().await);
+            halted.read_head().await;
+            assert!(halted.is_at_eof().await);
         }
         kept.send(get).await;
-        assert_eq!(kept.receive().await.status(), 200);
+        assert_eq!(kept.read_message().await.status(), 200);
         let (response, _) = sender.send_request(request(), true).unwrap();
         assert_eq!(response.await.unwrap().status(), 200);
-        assert!(kept.is_at_end().await);
+        assert!(kept.is_at_eof().await);
         // A GOAWAY without an error ends it, not a reset.
         connection.await.unwrap().unwrap();
     })
@@ -293,23 +293,23 @@ async fn a_connection_without_requests_lasts_for_its_own_time_and_ends_politely(
 
 #[tokio::test]
 async fn a_client_has_no_more_connections_than_it_may() {
-    let upstream = Recorder::new().await.upstream;
-    let gateway = gateway("  connections_per_client_max: 2\n", &upstream);
+    let upstream = RecordingUpstream::new().await.upstream;
+    let gateway = start_gateway("  connections_per_client_max: 2\n", &upstream);
     let get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
     with_timeout(async {
         let (mut first, mut second) = (gateway.connect().await, gateway.connect().await);
         for client in [&mut first, &mut second] {
             client.send(get).await;
-            assert_eq!(client.receive().await.status(), 200);
+            assert_eq!(client.read_message().await.status(), 200);
         }
-        assert!(gateway.connect().await.is_at_end().await);
+        assert!(gateway.connect().await.is_at_eof().await);
         assert_eq!(gateway.metrics().connections_refused, 1);
         drop(first);
         // The place is free once the proxy has seen the end.
         loop {
             let mut third = gateway.connect().await;
             let _ = third.stream.write_all(get.as_bytes()).await;
-            if let Some(head) = third.head().await {
+            if let Some(head) = third.read_head().await {
                 break assert_eq!(head.status(), 200);
             }
         }
@@ -319,7 +319,7 @@ async fn a_client_has_no_more_connections_than_it_may() {
 
 #[tokio::test]
 async fn a_refused_request_with_a_body_is_read_to_its_end_or_closes_its_connection() {
-    let upstream = Recorder::new().await.upstream;
+    let upstream = RecordingUpstream::new().await.upstream;
     let gateway = Gateway::start(
         upstream.address,
         "rules:\n  - name: one\n    by: all\n    windows: [1/year]\n",
@@ -328,22 +328,22 @@ async fn a_refused_request_with_a_body_is_read_to_its_end_or_closes_its_connecti
     with_timeout(async {
         let mut client = gateway.connect().await;
         client.send(&post(0)).await;
-        assert_eq!(client.receive().await.status(), 200);
+        assert_eq!(client.read_message().await.status(), 200);
         for piece in ["first", "other"] {
             client.send(&post(10)).await;
             client.send(&piece.repeat(2)).await;
-            let denied = client.receive().await;
-            assert_eq!((denied.status(), denied.field("connection")), (429, None));
+            let denied = client.read_message().await;
+            assert_eq!((denied.status(), denied.header("connection")), (429, None));
         }
         client.send(&post(10_000_000)).await;
-        let denied = client.receive().await;
+        let denied = client.read_message().await;
         assert_eq!(
-            (denied.status(), denied.field("connection").as_deref()),
+            (denied.status(), denied.header("connection").as_deref()),
             (429, Some("close"))
         );
         // What is on its way does not reset the connection.
         client.send(&"x".repeat(100_000)).await;
-        assert!(client.is_at_end().await);
+        assert!(client.is_at_eof().await);
     })
     .await;
     assert_eq!(gateway.metrics().denied, 3);

@@ -12,7 +12,7 @@ use super::*;
 const CHUNK: Bytes = Bytes::from_static(&[b'x'; 4096]);
 
 /// Opens an HTTP/2 connection with direct control over each stream.
-async fn connect(gateway: &Gateway) -> (SendRequest<Bytes>, PingPong) {
+async fn connect_http2(gateway: &Gateway) -> (SendRequest<Bytes>, PingPong) {
     let stream = TcpStream::connect(gateway.address()).await.unwrap();
     let (client, mut connection) = h2::client::handshake(stream).await.unwrap();
     let pings = connection.ping_pong().unwrap();
@@ -21,7 +21,7 @@ async fn connect(gateway: &Gateway) -> (SendRequest<Bytes>, PingPong) {
 }
 
 /// Begins a POST with a body.
-async fn post(client: &SendRequest<Bytes>, expect: &str) -> (ResponseFuture, SendStream<Bytes>) {
+async fn start_post(client: &SendRequest<Bytes>, expect: &str) -> (ResponseFuture, SendStream<Bytes>) {
     let mut request = Request::post("http://a/");
     if !expect.is_empty() {
         request = request.header("expect", expect);
@@ -31,7 +31,7 @@ async fn post(client: &SendRequest<Bytes>, expect: &str) -> (ResponseFuture, Sen
 }
 
 /// Reads a response, which must end cleanly, and returns its status.
-async fn status(response: ResponseFuture) -> u16 {
+async fn read_response_status(response: ResponseFuture) -> u16 {
     let response = response.await.unwrap();
     let status = response.status().as_u16();
     let mut body = response.into_body();
@@ -43,26 +43,29 @@ async fn status(response: ResponseFuture) -> u16 {
 
 #[tokio::test]
 async fn a_refused_request_is_answered_and_its_stream_is_not_reset_while_its_body_comes() {
-    let upstream = Recorder::new().await.upstream;
+    let upstream = RecordingUpstream::new().await.upstream;
     let gateway = Gateway::start(
         upstream.address,
         "rules:\n  - name: one\n    by: all\n    windows: [1/year]\n",
     );
     with_timeout(async {
         assert_eq!(
-            gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
+            gateway
+                .send_request("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+                .await
+                .status(),
             200
         );
-        let (client, mut pings) = connect(&gateway).await;
+        let (client, mut pings) = connect_http2(&gateway).await;
         for (expect, refused) in [("", 429), ("foo", 417), ("100-continue", 429)] {
             for _ in 0..30 {
                 // All at once.
-                let (response, mut body) = post(&client, expect).await;
+                let (response, mut body) = start_post(&client, expect).await;
                 body.send_data(CHUNK, true).unwrap();
-                assert_eq!(status(response).await, refused);
+                assert_eq!(read_response_status(response).await, refused);
                 // The body after the answer. With that of a ping, whatever followed the answer has come.
-                let (response, mut body) = post(&client, expect).await;
-                assert_eq!(status(response).await, refused);
+                let (response, mut body) = start_post(&client, expect).await;
+                assert_eq!(read_response_status(response).await, refused);
                 for is_last in [false, true] {
                     pings.ping(Ping::opaque()).await.unwrap();
                     body.send_data(CHUNK, is_last).unwrap();
@@ -76,12 +79,12 @@ async fn a_refused_request_is_answered_and_its_stream_is_not_reset_while_its_bod
 
 #[tokio::test]
 async fn a_body_that_nobody_wants_is_not_taken_for_ever() {
-    let upstream = Recorder::new().await.upstream;
-    let gateway = super::slow_clients::gateway("  discard_timeout: 200ms\n", &upstream);
+    let upstream = RecordingUpstream::new().await.upstream;
+    let gateway = super::slow_clients::start_gateway("  discard_timeout: 200ms\n", &upstream);
     with_timeout(async {
-        let (client, _pings) = connect(&gateway).await;
-        let (response, mut body) = post(&client, "foo").await;
-        assert_eq!(status(response).await, 417);
+        let (client, _pings) = connect_http2(&gateway).await;
+        let (response, mut body) = start_post(&client, "foo").await;
+        assert_eq!(read_response_status(response).await, 417);
         let reset = loop {
             body.reserve_capacity(CHUNK.len());
             let turn = std::future::poll_fn(|cx| match body.poll_reset(cx) {
@@ -98,21 +101,22 @@ async fn a_body_that_nobody_wants_is_not_taken_for_ever() {
             }
         };
         assert_eq!(reset, h2::Reason::NO_ERROR);
-        let (response, mut body) = post(&client, "").await;
+        let (response, mut body) = start_post(&client, "").await;
         body.send_data(CHUNK, true).unwrap();
-        assert_eq!(status(response).await, 200);
+        assert_eq!(read_response_status(response).await, 200);
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408_and_others_go_on() {
-    let upstream = Recorder::new().await.upstream;
-    let gateway = super::slow_clients::gateway("  body_timeout: 200ms\n  body_rate_min: 1000\n", &upstream);
+    let upstream = RecordingUpstream::new().await.upstream;
+    let gateway =
+        super::slow_clients::start_gateway("  body_timeout: 200ms\n  body_rate_min: 1000\n", &upstream);
     with_timeout(async {
-        let (client, _pings) = connect(&gateway).await;
-        let (silent, _halted) = post(&client, "").await;
-        let (slow, mut body) = post(&client, "").await;
+        let (client, _pings) = connect_http2(&gateway).await;
+        let (silent, _halted) = start_post(&client, "").await;
+        let (slow, mut body) = start_post(&client, "").await;
         let trickle = async {
             // A byte each 10 ms is a tenth of the least rate.
             while body.send_data(Bytes::from_static(b"x"), false).is_ok() {
@@ -121,31 +125,33 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408_and_others_go_on(
             std::future::pending::<()>().await;
         };
         tokio::select! {
-            slow = status(slow) => assert_eq!(slow, 408),
+            slow = read_response_status(slow) => assert_eq!(slow, 408),
             () = trickle => {}
         }
-        assert_eq!(status(silent).await, 408);
-        let (response, mut body) = post(&client, "").await;
+        assert_eq!(read_response_status(silent).await, 408);
+        let (response, mut body) = start_post(&client, "").await;
         body.send_data(CHUNK, true).unwrap();
-        assert_eq!(status(response).await, 200);
+        assert_eq!(read_response_status(response).await, 200);
     })
     .await;
 }
 
 /// Starts an upstream that responds before the request is complete. `/echo` echoes the body, `/late` finishes its response
 /// after the whole body, and `/waits` never responds.
-async fn duplex_upstream() -> Upstream {
-    Upstream::spawn(|mut peer, _| async move {
-        let Some(request) = peer.head().await else { return };
+async fn duplex_upstream() -> MockUpstream {
+    MockUpstream::spawn(|mut peer, _| async move {
+        let Some(request) = peer.read_head().await else {
+            return;
+        };
         if request.head.contains("/waits") {
-            while peer.fill().await {}
+            while peer.fill_read_buffer().await {}
             return;
         }
         peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n")
             .await;
         if request.head.contains("/echo") {
-            while peer.fill().await {
-                let text = String::from_utf8(std::mem::take(&mut peer.unread)).unwrap();
+            while peer.fill_read_buffer().await {
+                let text = String::from_utf8(std::mem::take(&mut peer.read_buffer)).unwrap();
                 peer.send(&text).await;
             }
             return;
@@ -157,25 +163,25 @@ async fn duplex_upstream() -> Upstream {
 }
 
 /// Starts a chunked POST, and waits until its response begins.
-async fn start_upload(gateway: &Gateway, path: &str) -> Peer {
+async fn start_upload(gateway: &Gateway, path: &str) -> RawConnection {
     let mut client = gateway.connect().await;
     client
         .send(&format!(
             "POST {path} HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
         ))
         .await;
-    assert_eq!(client.head().await.map(|head| head.status()), Some(200));
-    assert_eq!(client.chunk().await.as_deref(), Some(&b"ok"[..]));
+    assert_eq!(client.read_head().await.map(|head| head.status()), Some(200));
+    assert_eq!(client.read_chunk().await.as_deref(), Some(&b"ok"[..]));
     client
 }
 
 #[tokio::test]
 async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
     let upstream = duplex_upstream().await;
-    let gateway = super::slow_clients::gateway("  body_timeout: 200ms\n", &upstream);
+    let gateway = super::slow_clients::start_gateway("  body_timeout: 200ms\n", &upstream);
     with_timeout(async {
         let mut http1 = start_upload(&gateway, "/echo").await;
-        let (client, _pings) = connect(&gateway).await;
+        let (client, _pings) = connect_http2(&gateway).await;
         let mut client = client.ready().await.unwrap();
         let request = Request::post("http://a/echo").body(()).unwrap();
         let (response, mut sent) = client.send_request(request, false).unwrap();
@@ -184,13 +190,13 @@ async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
         // Whoever has no answer yet is given up meanwhile, and would be twice.
         for _ in 0..2 {
             let silent = "POST /waits HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n";
-            assert_eq!(gateway.send(silent).await.status(), 408);
+            assert_eq!(gateway.send_request(silent).await.status(), 408);
         }
         sent.send_data(Bytes::from_static(b"still here"), true).unwrap();
         assert_eq!(echoed.data().await.unwrap().unwrap(), "still here");
         http1.send("5\r\nagain\r\n0\r\n\r\n").await;
-        assert_eq!(http1.chunk().await.as_deref(), Some(&b"again"[..]));
-        assert_eq!(http1.chunk().await, None);
+        assert_eq!(http1.read_chunk().await.as_deref(), Some(&b"again"[..]));
+        assert_eq!(http1.read_chunk().await, None);
     })
     .await;
 }
@@ -202,12 +208,12 @@ async fn an_upstream_may_be_silent_for_as_long_as_the_client_talks() {
         "upstreams:\n  - name: up\n    targets: [http://{}]\n    idle_timeout: 500ms\n",
         upstream.address
     );
-    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         let mut talking = start_upload(&gateway, "/late").await;
         let silence = async {
             for _ in 0..2 {
-                assert!(start_upload(&gateway, "/late").await.is_at_end().await);
+                assert!(start_upload(&gateway, "/late").await.is_at_eof().await);
             }
         };
         let talk = async {
@@ -218,7 +224,7 @@ async fn an_upstream_may_be_silent_for_as_long_as_the_client_talks() {
         };
         tokio::select! { () = silence => {}, () = talk => {} }
         talking.send("0\r\n\r\n").await;
-        assert_eq!(talking.chunk().await.as_deref(), Some(&b"all"[..]));
+        assert_eq!(talking.read_chunk().await.as_deref(), Some(&b"all"[..]));
     })
     .await;
 }

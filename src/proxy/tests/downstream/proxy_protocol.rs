@@ -1,6 +1,6 @@
 //! Listeners behind a load balancer that sends the PROXY protocol.
 
-use super::tls::{ONE_CERT, TestCa};
+use super::tls::{SINGLE_CERT_YAML, TestCa};
 use crate::telemetry::metrics::labels::TransportFailure;
 use crate::tests::*;
 
@@ -10,8 +10,8 @@ const V2_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xcb\0\x71\x08\xc0\
 const V2_LOCAL_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
 
 /// Starts a gateway that requires PROXY headers from `trusted`, and limits each client to two requests.
-async fn start(trusted: &str, more: &str) -> (Gateway, Upstream) {
-    let upstream = Upstream::echo().await;
+async fn start_gateway_and_upstream(trusted: &str, more: &str) -> (Gateway, MockUpstream) {
+    let upstream = MockUpstream::spawn_echo().await;
     let yaml = format!(
         "node_id: n1\nlisten: [{{address: '127.0.0.1:0', proxy_protocol: true{more}}}]\n\
          proxy: {{workers: 1, trusted_proxies: [{trusted}], header_read_timeout: 300ms}}\n\
@@ -19,23 +19,23 @@ async fn start(trusted: &str, more: &str) -> (Gateway, Upstream) {
         upstream.address
     );
     (
-        Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(())))),
+        Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(())))),
         upstream,
     )
 }
 
 /// Returns the `X-Forwarded-For` value that the upstream received.
-fn forwarded_for(response: &Message) -> String {
-    let head = Message {
-        head: response.text().to_owned(),
+fn forwarded_for(response: &HttpMessage) -> String {
+    let head = HttpMessage {
+        head: response.body_text().to_owned(),
         body: Vec::new(),
     };
-    head.field("x-forwarded-for").unwrap()
+    head.header("x-forwarded-for").unwrap()
 }
 
 #[tokio::test]
 async fn the_client_is_the_one_that_the_header_names() {
-    let (gateway, _upstream) = start("127.0.0.0/8", "").await;
+    let (gateway, _upstream) = start_gateway_and_upstream("127.0.0.0/8", "").await;
     with_timeout(async {
         for (header, expected) in [
             (V1_HEADER.as_bytes(), "203.0.113.7"),
@@ -49,7 +49,7 @@ async fn the_client_is_the_one_that_the_header_names() {
             let forged = b"GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 6.6.6.6\r\n\r\n";
             let mut client = gateway.connect().await;
             client.stream.write_all(&[header, forged].concat()).await.unwrap();
-            assert_eq!(forwarded_for(&client.receive().await), expected);
+            assert_eq!(forwarded_for(&client.read_message().await), expected);
         }
         // Certificates and whatever else a balancer tells, as much as fits, some of it with the request.
         for length in [12 + 3, 600, u16::MAX] {
@@ -70,7 +70,7 @@ async fn the_client_is_the_one_that_the_header_names() {
                 .write_all(&[rest, GET.as_bytes()].concat())
                 .await
                 .unwrap();
-            assert_eq!(forwarded_for(&client.receive().await), expected);
+            assert_eq!(forwarded_for(&client.read_message().await), expected);
         }
         // Cut anywhere, and the same client as above: its second request, and its third.
         let mut client = gateway.connect().await;
@@ -80,16 +80,16 @@ async fn the_client_is_the_one_that_the_header_names() {
             tokio::task::yield_now().await;
         }
         client.send(GET).await;
-        assert_eq!(client.receive().await.status(), 200);
+        assert_eq!(client.read_message().await.status(), 200);
         client.send(GET).await;
-        assert_eq!(client.receive().await.status(), 429);
+        assert_eq!(client.read_message().await.status(), 429);
         // What it says of itself is not believed: it is no trusted proxy.
         let mut liar = gateway.connect().await;
         liar.send(&format!(
             "{V1_HEADER}GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 6.6.6.6\r\n\r\n"
         ))
         .await;
-        assert_eq!(liar.receive().await.status(), 429);
+        assert_eq!(liar.read_message().await.status(), 429);
     })
     .await;
 }
@@ -97,32 +97,32 @@ async fn the_client_is_the_one_that_the_header_names() {
 #[tokio::test]
 async fn the_header_comes_before_tls() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    let tls = ONE_CERT.replace("FOLDER", &authority.folder.path().display().to_string());
-    let (gateway, _upstream) = start("127.0.0.1", &format!(", tls: {{{tls}}}")).await;
+    authority.issue_to_files("a", &["a.test"]);
+    let tls = SINGLE_CERT_YAML.replace("FOLDER", &authority.folder.path().display().to_string());
+    let (gateway, _upstream) = start_gateway_and_upstream("127.0.0.1", &format!(", tls: {{{tls}}}")).await;
     with_timeout(async {
         let mut stream = TcpStream::connect(gateway.address()).await.unwrap();
         stream.write_all(V2_HEADER).await.unwrap();
         let name = "a.test".try_into().unwrap();
-        let mut client = Peer::new(
+        let mut client = RawConnection::new(
             authority
-                .client()
+                .trusting_client()
                 .connector()
                 .connect(name, stream)
                 .await
                 .unwrap(),
         );
         client.send(GET).await;
-        let response = client.receive().await;
+        let response = client.read_message().await;
         assert_eq!(forwarded_for(&response), "203.0.113.8");
-        assert!(response.text().contains("x-forwarded-proto: https\r\n"));
+        assert!(response.body_text().contains("x-forwarded-proto: https\r\n"));
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
-    let (gateway, upstream) = start("127.0.0.1", "").await;
+    let (gateway, upstream) = start_gateway_and_upstream("127.0.0.1", "").await;
     let long = format!("PROXY UNKNOWN {}", "x".repeat(200));
     with_timeout(async {
         let refused = [
@@ -138,7 +138,7 @@ async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
                 .write_all(&[bytes.as_bytes(), GET.as_bytes()].concat())
                 .await
                 .unwrap();
-            assert!(client.is_at_end().await, "{bytes:?}: {:?}", client.unread);
+            assert!(client.is_at_eof().await, "{bytes:?}: {:?}", client.read_buffer);
         }
         let failed = || gateway.metrics().transport_failures[TransportFailure::ProxyHeader as usize];
         eventually("the failure is counted", async || {
@@ -148,16 +148,16 @@ async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
         for begun in ["", "PROXY TCP4 203.0.113.7"] {
             let mut client = gateway.connect().await;
             client.send(begun).await;
-            assert!(client.is_at_end().await);
+            assert!(client.is_at_eof().await);
         }
     })
     .await;
-    assert_eq!(upstream.connections(), 0);
+    assert_eq!(upstream.connection_count(), 0);
 }
 
 #[tokio::test]
 async fn nobody_but_a_trusted_proxy_may_speak_for_others() {
-    let (gateway, upstream) = start("192.0.2.0/24", "").await;
+    let (gateway, upstream) = start_gateway_and_upstream("192.0.2.0/24", "").await;
     with_timeout(async {
         let mut client = gateway.connect().await;
         // It is closed without being read.
@@ -165,8 +165,8 @@ async fn nobody_but_a_trusted_proxy_may_speak_for_others() {
             .stream
             .write_all(format!("{V1_HEADER}{GET}").as_bytes())
             .await;
-        assert!(client.is_at_end().await, "{:?}", client.unread);
+        assert!(client.is_at_eof().await, "{:?}", client.read_buffer);
     })
     .await;
-    assert_eq!(upstream.connections(), 0);
+    assert_eq!(upstream.connection_count(), 0);
 }

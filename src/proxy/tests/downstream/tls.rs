@@ -33,8 +33,8 @@ pub(crate) struct TestCa {
 
 /// A certificate and its key as PEM.
 pub(crate) struct CertAndKey {
-    pub(crate) cert: String,
-    pub(crate) key: String,
+    pub(crate) cert_pem: String,
+    pub(crate) key_pem: String,
 }
 
 impl TestCa {
@@ -52,10 +52,10 @@ impl TestCa {
 
     /// Issues a certificate for `names`. A name that contains `://` is a URI.
     pub(crate) fn issue(&self, names: &[&str]) -> CertAndKey {
-        self.issue_for(names, &KeyPair::generate().unwrap())
+        self.issue_for_key(names, &KeyPair::generate().unwrap())
     }
 
-    fn issue_for(&self, names: &[&str], key: &KeyPair) -> CertAndKey {
+    fn issue_for_key(&self, names: &[&str], key: &KeyPair) -> CertAndKey {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, names[0]);
         let name = |name: &&str| {
@@ -70,34 +70,34 @@ impl TestCa {
         params.subject_alt_names = names.iter().map(name).collect();
         let cert = params.signed_by(key, &self.issuer).unwrap();
         CertAndKey {
-            cert: cert.pem(),
-            key: key.serialize_pem(),
+            cert_pem: cert.pem(),
+            key_pem: key.serialize_pem(),
         }
     }
 
     /// Writes a certificate for `names` to the directory as `NAME.pem` and `NAME.key`, and returns it.
-    pub(crate) fn install(&self, name: &str, names: &[&str]) -> CertificateDer<'static> {
+    pub(crate) fn issue_to_files(&self, name: &str, names: &[&str]) -> CertificateDer<'static> {
         self.write_files(name, &self.issue(names))
     }
 
     fn write_files(&self, name: &str, issued: &CertAndKey) -> CertificateDer<'static> {
-        std::fs::write(self.path(&format!("{name}.pem")), &issued.cert).unwrap();
-        std::fs::write(self.path(&format!("{name}.key")), &issued.key).unwrap();
-        CertificateDer::from_pem_slice(issued.cert.as_bytes()).unwrap()
+        std::fs::write(self.file_path(&format!("{name}.pem")), &issued.cert_pem).unwrap();
+        std::fs::write(self.file_path(&format!("{name}.key")), &issued.key_pem).unwrap();
+        CertificateDer::from_pem_slice(issued.cert_pem.as_bytes()).unwrap()
     }
 
-    pub(crate) fn path(&self, file: &str) -> PathBuf {
+    pub(crate) fn file_path(&self, file: &str) -> PathBuf {
         self.folder.path().join(file)
     }
 
     /// A client that trusts this authority.
-    pub(crate) fn client(&self) -> Client {
+    pub(crate) fn trusting_client(&self) -> TestTlsClient {
         let mut roots = RootCertStore::empty();
         roots.add(self.issuer.der().clone()).unwrap();
-        Client {
+        TestTlsClient {
             roots,
             versions: TLS12_AND_13,
-            schemes: None,
+            signature_schemes: None,
             alpn: Vec::new(),
             identity: None,
         }
@@ -105,10 +105,10 @@ impl TestCa {
 }
 
 /// The TLS settings of a test client.
-pub(crate) struct Client {
+pub(crate) struct TestTlsClient {
     roots: RootCertStore,
     versions: &'static [&'static SupportedProtocolVersion],
-    schemes: Option<SignatureSchemes>,
+    signature_schemes: Option<SignatureSchemes>,
     alpn: Vec<Vec<u8>>,
     identity: Option<CertAndKey>,
 }
@@ -119,7 +119,7 @@ type SignatureSchemes = &'static [(
     &'static [&'static dyn SignatureVerificationAlgorithm],
 )];
 
-impl Client {
+impl TestTlsClient {
     pub(crate) fn with_alpn(mut self, alpn: &[&str]) -> Self {
         self.alpn = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
         self
@@ -138,7 +138,7 @@ impl Client {
     /// Connections of one connector resume each other's sessions.
     pub(crate) fn connector(&self) -> TlsConnector {
         let mut provider = rustls::crypto::ring::default_provider();
-        if let Some(schemes) = self.schemes {
+        if let Some(schemes) = self.signature_schemes {
             provider.signature_verification_algorithms.mapping = schemes;
         }
         let builder = ClientConfig::builder_with_provider(Arc::new(provider))
@@ -147,7 +147,10 @@ impl Client {
             .with_root_certificates(self.roots.clone());
         let mut config = match &self.identity {
             None => builder.with_no_client_auth(),
-            Some(CertAndKey { cert, key }) => {
+            Some(CertAndKey {
+                cert_pem: cert,
+                key_pem: key,
+            }) => {
                 let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
                 let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
                 builder.with_client_auth_cert(chain, key).unwrap()
@@ -161,7 +164,7 @@ impl Client {
         &self,
         gateway: &Gateway,
         host: &str,
-    ) -> std::io::Result<Peer<TlsStream<TcpStream>>> {
+    ) -> std::io::Result<RawConnection<TlsStream<TcpStream>>> {
         connect_tls(&self.connector(), gateway, host).await
     }
 }
@@ -170,7 +173,7 @@ pub(crate) async fn connect_tls(
     connector: &TlsConnector,
     gateway: &Gateway,
     host: &str,
-) -> std::io::Result<Peer<TlsStream<TcpStream>>> {
+) -> std::io::Result<RawConnection<TlsStream<TcpStream>>> {
     connect_tls_at(connector, gateway.address(), host).await
 }
 
@@ -178,14 +181,14 @@ pub(crate) async fn connect_tls_at(
     connector: &TlsConnector,
     address: SocketAddr,
     host: &str,
-) -> std::io::Result<Peer<TlsStream<TcpStream>>> {
+) -> std::io::Result<RawConnection<TlsStream<TcpStream>>> {
     let stream = TcpStream::connect(address).await.unwrap();
     let name = ServerName::try_from(host.to_owned()).unwrap();
-    connector.connect(name, stream).await.map(Peer::new)
+    connector.connect(name, stream).await.map(RawConnection::new)
 }
 
 /// Returns the certificate that the server presented.
-pub(crate) fn server_cert(peer: &Peer<TlsStream<TcpStream>>) -> CertificateDer<'static> {
+pub(crate) fn server_cert(peer: &RawConnection<TlsStream<TcpStream>>) -> CertificateDer<'static> {
     peer.stream.get_ref().1.peer_certificates().unwrap()[0]
         .clone()
         .into_owned()
@@ -193,8 +196,8 @@ pub(crate) fn server_cert(peer: &Peer<TlsStream<TcpStream>>) -> CertificateDer<'
 
 /// Starts a TLS gateway in front of an echo upstream. `tls` is the listener's TLS section, in which `FOLDER` stands for the
 /// CA's directory.
-pub(crate) async fn tls_gateway(authority: &TestCa, tls: &str, proxy: &str) -> (Gateway, Upstream) {
-    let upstream = Upstream::echo().await;
+pub(crate) async fn start_tls_gateway(authority: &TestCa, tls: &str, proxy: &str) -> (Gateway, MockUpstream) {
+    let upstream = MockUpstream::spawn_echo().await;
     let tls = tls.replace("FOLDER", &authority.folder.path().display().to_string());
     let yaml = format!(
         "node_id: n1\nlisten: [{{address: '127.0.0.1:0', tls: {{{tls}}}}}]\n\
@@ -202,20 +205,20 @@ pub(crate) async fn tls_gateway(authority: &TestCa, tls: &str, proxy: &str) -> (
         upstream.address
     );
     (
-        Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(())))),
+        Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(())))),
         upstream,
     )
 }
 
-pub(crate) const ONE_CERT: &str = "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}]";
+pub(crate) const SINGLE_CERT_YAML: &str = "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}]";
 
 #[tokio::test]
 async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
     let authority = TestCa::new();
-    let first = authority.install("first", &["first.test", "other.test"]);
-    let wildcard = authority.install("wildcard", &["*.wild.test"]);
-    let exact = authority.install("exact", &["x.wild.test"]);
-    let named = authority.install("named", &["hidden.test"]);
+    let first = authority.issue_to_files("first", &["first.test", "other.test"]);
+    let wildcard = authority.issue_to_files("wildcard", &["*.wild.test"]);
+    let exact = authority.issue_to_files("exact", &["x.wild.test"]);
+    let named = authority.issue_to_files("named", &["hidden.test"]);
     let certificate =
         |name: &str, more: &str| format!("{{cert: FOLDER/{name}.pem, key: FOLDER/{name}.key{more}}}");
     let all = [
@@ -225,7 +228,7 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
         certificate("named", ", hosts: [Named.test, '*.named.test']"),
     ];
     let (gateway, _upstream) =
-        tls_gateway(&authority, &format!("certificates: [{}]", all.join(", ")), "").await;
+        start_tls_gateway(&authority, &format!("certificates: [{}]", all.join(", ")), "").await;
     with_timeout(async {
         for (host, expected) in [
             ("first.test", &first),
@@ -237,7 +240,7 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
             ("a.named.test", &named),
         ] {
             // The name on the certificate is not that of the host where `hosts` says otherwise: look, then judge.
-            let seen = served_cert(&gateway, host).await;
+            let seen = fetch_served_cert(&gateway, host).await;
             assert_eq!(&seen, expected, "{host}");
         }
         // A wildcard is one label; unknown names and none get the first.
@@ -248,25 +251,29 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
             "unknown.test",
             "127.0.0.1",
         ] {
-            assert_eq!(served_cert(&gateway, host).await, first, "{host}");
+            assert_eq!(fetch_served_cert(&gateway, host).await, first, "{host}");
         }
-        let mut client = authority.client().connect(&gateway, "y.wild.test").await.unwrap();
+        let mut client = authority
+            .trusting_client()
+            .connect(&gateway, "y.wild.test")
+            .await
+            .unwrap();
         client.send(GET).await;
-        assert_eq!(client.receive().await.status(), 200);
+        assert_eq!(client.read_message().await.status(), 200);
     })
     .await;
 }
 
 /// Returns the certificate that is served for `host`, without verifying it.
-async fn served_cert(gateway: &Gateway, host: &str) -> CertificateDer<'static> {
+async fn fetch_served_cert(gateway: &Gateway, host: &str) -> CertificateDer<'static> {
     use crate::transport::socket::Socket;
     use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerTrust};
     let options = ClientTlsOptions {
         trust: ServerTrust::Insecure,
         identity: None,
-        http2: false,
+        offers_http2: false,
     };
-    let anyone = ClientTls::load(&options, None).unwrap().unwrap();
+    let anyone = ClientTls::load_if_changed(&options, None).unwrap().unwrap();
     let stream = TcpStream::connect(gateway.address()).await.unwrap();
     let stream = anyone.connect(host, Socket(stream)).await.unwrap();
     stream.get_ref().1.peer_certificates().unwrap()[0]
@@ -277,12 +284,12 @@ async fn served_cert(gateway: &Gateway, host: &str) -> CertificateDer<'static> {
 #[tokio::test]
 async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
     let authority = TestCa::new();
-    let common = authority.install("a", &["a.test"]);
+    let common = authority.issue_to_files("a", &["a.test"]);
     let ed25519 = KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
-    let other = authority.write_files("b", &authority.issue_for(&["a.test"], &ed25519));
+    let other = authority.write_files("b", &authority.issue_for_key(&["a.test"], &ed25519));
     let tls =
         "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}, {cert: FOLDER/b.pem, key: FOLDER/b.key}]";
-    let (gateway, _upstream) = tls_gateway(&authority, tls, "").await;
+    let (gateway, _upstream) = start_tls_gateway(&authority, tls, "").await;
     let all = rustls::crypto::ring::default_provider()
         .signature_verification_algorithms
         .mapping;
@@ -290,13 +297,13 @@ async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
         .iter()
         .position(|(scheme, _)| *scheme == SignatureScheme::ED25519)
         .unwrap();
-    let mut client = authority.client();
+    let mut client = authority.trusting_client();
     with_timeout(async {
         assert_eq!(
             server_cert(&client.connect(&gateway, "a.test").await.unwrap()),
             common
         );
-        client.schemes = Some(&all[only..=only]);
+        client.signature_schemes = Some(&all[only..=only]);
         client.versions = TLS13_ONLY;
         assert_eq!(
             server_cert(&client.connect(&gateway, "a.test").await.unwrap()),
@@ -309,31 +316,41 @@ async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
 #[tokio::test]
 async fn both_versions_of_tls_are_served_unless_the_older_one_is_ruled_out() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    let (both, _up) = tls_gateway(&authority, ONE_CERT, "").await;
-    let (newest, upstream) = tls_gateway(&authority, &format!("{ONE_CERT}, min_version: 1.3"), "").await;
+    authority.issue_to_files("a", &["a.test"]);
+    let (both, _up) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
+    let (newest, upstream) =
+        start_tls_gateway(&authority, &format!("{SINGLE_CERT_YAML}, min_version: 1.3"), "").await;
     with_timeout(async {
         for version in [TLS12_ONLY, TLS13_ONLY] {
-            let client = authority.client().with_version(version);
+            let client = authority.trusting_client().with_version(version);
             let mut client = client.connect(&both, "a.test").await.unwrap();
             client.send(GET).await;
-            let response = client.receive().await;
+            let response = client.read_message().await;
             assert!(
-                response.text().contains("\r\nx-forwarded-proto: https\r\n"),
+                response.body_text().contains("\r\nx-forwarded-proto: https\r\n"),
                 "{}",
-                response.text()
+                response.body_text()
             );
         }
         let refused = authority
-            .client()
+            .trusting_client()
             .with_version(TLS12_ONLY)
             .connect(&newest, "a.test")
             .await;
         assert!(refused.is_err());
-        assert!(authority.client().connect(&newest, "a.test").await.is_ok());
+        assert!(
+            authority
+                .trusting_client()
+                .connect(&newest, "a.test")
+                .await
+                .is_ok()
+        );
     })
     .await;
-    assert_eq!((both.metrics().tls_handshakes, upstream.connections()), (2, 0));
+    assert_eq!(
+        (both.metrics().tls_handshakes, upstream.connection_count()),
+        (2, 0)
+    );
     let failed = || newest.metrics().transport_failures[TransportFailure::TlsHandshake as usize];
     eventually("the failure is counted", async || failed() == 1).await;
 }
@@ -341,18 +358,18 @@ async fn both_versions_of_tls_are_served_unless_the_older_one_is_ruled_out() {
 #[tokio::test]
 async fn changed_certificates_are_taken_up_and_connections_go_on() {
     let authority = TestCa::new();
-    let old = authority.install("a", &["a.test"]);
-    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
-    let client = authority.client();
+    let old = authority.issue_to_files("a", &["a.test"]);
+    let (gateway, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
+    let client = authority.trusting_client();
     let mut running = with_timeout(client.connect(&gateway, "a.test")).await.unwrap();
     assert_eq!(server_cert(&running), old);
     running.send(GET).await;
-    running.receive().await;
+    running.read_message().await;
     assert_eq!(gateway.metrics().certificates.len(), 1);
 
     // A certificate without its key changes nothing.
     let new = authority.issue(&["a.test"]);
-    replace(&authority.path("a.pem"), &new.cert);
+    replace_file_atomically(&authority.file_path("a.pem"), &new.cert_pem);
     let reloads = |outcome: ReloadOutcome| gateway.metrics().certificate_reloads[outcome as usize];
     eventually("the reload is rejected", async || {
         reloads(ReloadOutcome::Refused) == 1
@@ -364,7 +381,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
         old
     );
 
-    replace(&authority.path("a.key"), &new.key);
+    replace_file_atomically(&authority.file_path("a.key"), &new.key_pem);
     eventually("the certificate is reloaded", async || {
         reloads(ReloadOutcome::Changed) == 1
     })
@@ -373,7 +390,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     let fresh = with_timeout(client.connect(&gateway, "a.test")).await.unwrap();
     assert_ne!(server_cert(&fresh), old);
 
-    replace(&authority.path("a.pem"), "-----BEGIN CERTIFICATE-----\n");
+    replace_file_atomically(&authority.file_path("a.pem"), "-----BEGIN CERTIFICATE-----\n");
     eventually("the reload is rejected", async || {
         reloads(ReloadOutcome::Refused) == 2
     })
@@ -385,7 +402,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
 
     with_timeout(async {
         running.send(GET).await;
-        assert_eq!(running.receive().await.status(), 200);
+        assert_eq!(running.read_message().await.status(), 200);
     })
     .await;
     assert_eq!(gateway.metrics().transport_failures, [0; 2]);
@@ -394,9 +411,9 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
 #[tokio::test]
 async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go_on() {
     let authority = TestCa::new();
-    let a = authority.install("a", &["a.test"]);
-    let b = authority.install("b", &["a.test"]);
-    let (mut gateway, upstream) = tls_gateway(&authority, ONE_CERT, "").await;
+    let a = authority.issue_to_files("a", &["a.test"]);
+    let b = authority.issue_to_files("b", &["a.test"]);
+    let (mut gateway, upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
     let folder = authority.folder.path().display().to_string();
     let with = |tls: &str| {
         let yaml = format!(
@@ -410,7 +427,7 @@ async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go
     let certificate = |name: &str| {
         format!(", tls: {{certificates: [{{cert: FOLDER/{name}.pem, key: FOLDER/{name}.key}}]}}")
     };
-    let client = authority.client();
+    let client = authority.trusting_client();
     with_timeout(async {
         let first = client.connect(&gateway, "a.test").await.unwrap();
         assert_eq!(server_cert(&first), a);
@@ -425,23 +442,23 @@ async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go
         gateway.proxy.reload(with("")).await.unwrap();
         let mut plain = gateway.connect().await;
         plain.send(GET).await;
-        assert_eq!(plain.receive().await.status(), 200);
+        assert_eq!(plain.read_message().await.status(), 200);
         gateway.proxy.reload(with(&certificate("a"))).await.unwrap();
         assert_eq!(server_cert(&client.connect(&gateway, "a.test").await.unwrap()), a);
 
         // What connections began with, they keep.
         plain.send(GET).await;
-        assert_eq!(plain.receive().await.status(), 200);
+        assert_eq!(plain.read_message().await.status(), 200);
         for mut connect_tls in [first, second] {
             connect_tls.send(GET).await;
-            assert_eq!(connect_tls.receive().await.status(), 200);
+            assert_eq!(connect_tls.read_message().await.status(), 200);
         }
     })
     .await;
 }
 
 /// Replaces a file by a rename, as happens to mounted secrets.
-pub(crate) fn replace(path: &Path, text: &str) {
+pub(crate) fn replace_file_atomically(path: &Path, text: &str) {
     let temporary = path.with_extension("next");
     std::fs::write(&temporary, text).unwrap();
     std::fs::rename(temporary, path).unwrap();
@@ -450,8 +467,8 @@ pub(crate) fn replace(path: &Path, text: &str) {
 #[tokio::test]
 async fn what_is_no_tls_is_answered_with_an_alert_and_closed() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    let (gateway, upstream) = tls_gateway(&authority, ONE_CERT, "").await;
+    authority.issue_to_files("a", &["a.test"]);
+    let (gateway, upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
     // A handshake record that claims more than a record may hold, and one of an SSL 2 client.
     let oversized = b"\x16\x03\x01\xff\xff\x01\x00\x00\x00".to_vec();
     let ancient = b"\x80\x2e\x01\x03\x01\x00\x15\x00\x00\x00\x10".to_vec();
@@ -466,13 +483,17 @@ async fn what_is_no_tls_is_answered_with_an_alert_and_closed() {
         for bytes in &garbage {
             let mut client = gateway.connect().await;
             client.stream.write_all(bytes).await.unwrap();
-            while client.fill().await {}
+            while client.fill_read_buffer().await {}
             // An alert record (RFC 8446 §5.1), fatal.
-            assert_eq!((client.unread[0], client.unread[5]), (0x15, 2), "{bytes:x?}");
+            assert_eq!(
+                (client.read_buffer[0], client.read_buffer[5]),
+                (0x15, 2),
+                "{bytes:x?}"
+            );
         }
     })
     .await;
-    assert_eq!(upstream.connections(), 0);
+    assert_eq!(upstream.connection_count(), 0);
     let failed = || gateway.metrics().transport_failures[TransportFailure::TlsHandshake as usize];
     eventually("the failure is counted", async || {
         failed() == garbage.len() as u64
@@ -483,9 +504,9 @@ async fn what_is_no_tls_is_answered_with_an_alert_and_closed() {
 #[tokio::test]
 async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
+    authority.issue_to_files("a", &["a.test"]);
     let bounds = "header_read_timeout: 300ms, connections_max: 1";
-    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, bounds).await;
+    let (gateway, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, bounds).await;
     with_timeout(async {
         for (turn, begun) in ["", "\x16\x03\x01\x02\x00\x01\x00"].into_iter().enumerate() {
             let mut stalled = gateway.connect().await;
@@ -496,10 +517,14 @@ async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
             })
             .await;
             // Waits for the only slot.
-            let mut client = authority.client().connect(&gateway, "a.test").await.unwrap();
+            let mut client = authority
+                .trusting_client()
+                .connect(&gateway, "a.test")
+                .await
+                .unwrap();
             client.send(GET).await;
-            assert_eq!(client.receive().await.status(), 200);
-            assert!(stalled.is_at_end().await);
+            assert_eq!(client.read_message().await.status(), 200);
+            assert!(stalled.is_at_eof().await);
         }
     })
     .await;
@@ -508,8 +533,9 @@ async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
 #[tokio::test]
 async fn a_stop_does_not_wait_for_handshakes_that_never_end() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "header_read_timeout: 5m").await;
+    authority.issue_to_files("a", &["a.test"]);
+    let (gateway, _upstream) =
+        start_tls_gateway(&authority, SINGLE_CERT_YAML, "header_read_timeout: 5m").await;
     let mut stalled = gateway.connect().await;
     stalled.send("\x16\x03\x01").await;
     eventually("one connection is open", async || {
@@ -518,7 +544,7 @@ async fn a_stop_does_not_wait_for_handshakes_that_never_end() {
     .await;
     with_timeout(async {
         assert_eq!(gateway.proxy.stop(TEST_TIMEOUT * 10).await, 0);
-        assert!(stalled.is_at_end().await);
+        assert!(stalled.is_at_eof().await);
     })
     .await;
 }
@@ -526,16 +552,16 @@ async fn a_stop_does_not_wait_for_handshakes_that_never_end() {
 #[tokio::test]
 async fn sessions_are_resumed() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
+    authority.issue_to_files("a", &["a.test"]);
+    let (gateway, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
     with_timeout(async {
         for version in [TLS12_ONLY, TLS13_ONLY] {
-            let connector = authority.client().with_version(version).connector();
+            let connector = authority.trusting_client().with_version(version).connector();
             let mut kinds = Vec::new();
             for _ in 0..4 {
                 let mut client = connect_tls(&connector, &gateway, "a.test").await.unwrap();
                 client.send(GET).await;
-                client.receive().await;
+                client.read_message().await;
                 kinds.push(client.stream.get_ref().1.handshake_kind().unwrap());
             }
             assert_eq!(kinds[0], HandshakeKind::Full);
@@ -552,10 +578,10 @@ async fn sessions_are_resumed() {
 #[tokio::test]
 async fn a_proxy_whose_certificates_cannot_be_used_does_not_start() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    authority.install("b", &["b.test"]);
-    std::fs::write(authority.path("empty.pem"), "").unwrap();
-    std::fs::write(authority.path("big.pem"), vec![b'#'; (1 << 20) + 1]).unwrap();
+    authority.issue_to_files("a", &["a.test"]);
+    authority.issue_to_files("b", &["b.test"]);
+    std::fs::write(authority.file_path("empty.pem"), "").unwrap();
+    std::fs::write(authority.file_path("big.pem"), vec![b'#'; (1 << 20) + 1]).unwrap();
     for (cert, key, expected) in [
         ("none.pem", "a.key", "none.pem`: No such file"),
         ("empty.pem", "a.key", "empty.pem` contains no certificate"),
@@ -579,7 +605,7 @@ async fn a_proxy_whose_certificates_cannot_be_used_does_not_start() {
             IdentityHasher::new([7; 16]),
             on_due,
         );
-        let error = Proxy::start(&Arc::new(shared), &ready_signal())
+        let error = Proxy::start(&Arc::new(shared), &already_ready_signal())
             .err()
             .unwrap()
             .to_string();

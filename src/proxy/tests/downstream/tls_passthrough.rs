@@ -1,13 +1,13 @@
 //! TLS passthrough, with a second gateway as the backend that terminates TLS.
 
-use super::tls::{GET, TestCa, connect_tls, connect_tls_at, server_cert, tls_gateway};
+use super::tls::{GET, TestCa, connect_tls, connect_tls_at, server_cert, start_tls_gateway};
 use crate::tests::*;
 
-const GATEWAY_CERT: &str = "certificates: [{cert: FOLDER/own.pem, key: FOLDER/own.key}]";
+const GATEWAY_CERT_YAML: &str = "certificates: [{cert: FOLDER/own.pem, key: FOLDER/own.key}]";
 
 /// A gateway that relays `a.test` to `backend`, denies `denied.test`, and serves other hosts from `app`.
-fn gateway(listener: &str, backend: SocketAddr, app: SocketAddr, more: &str) -> Gateway {
-    Gateway::run(
+fn start_gateway(listener: &str, backend: SocketAddr, app: SocketAddr, more: &str) -> Gateway {
+    Gateway::start_from_yaml(
         &format!(
             "node_id: a\nlisten: [{{address: '127.0.0.1:0', {listener}}}]\n\
              upstreams: [{{name: secure, targets: ['https://127.0.0.1:1', 'https://{backend}'], tls: {{insecure_accept_any_certificate: true}}}}, \
@@ -24,13 +24,15 @@ fn gateway(listener: &str, backend: SocketAddr, app: SocketAddr, more: &str) -> 
 #[tokio::test]
 async fn the_server_name_decides_who_terminates_tls() {
     let authority = TestCa::new();
-    let backend_certificate = authority.install("own", &["a.test", "denied.test"]);
-    let front_certificate = authority.install("front", &["b.test", "denied.test"]);
-    let (backend, app) = tls_gateway(&authority, GATEWAY_CERT, "").await;
+    let backend_certificate = authority.issue_to_files("own", &["a.test", "denied.test"]);
+    let front_certificate = authority.issue_to_files("front", &["b.test", "denied.test"]);
+    let (backend, app) = start_tls_gateway(&authority, GATEWAY_CERT_YAML, "").await;
     let folder = authority.folder.path().display().to_string();
-    let tls = GATEWAY_CERT.replace("own", "front").replace("FOLDER", &folder);
-    let front = gateway(&format!("tls: {{{tls}}}"), backend.address(), app.address, "");
-    let connector = authority.client().connector();
+    let tls = GATEWAY_CERT_YAML
+        .replace("own", "front")
+        .replace("FOLDER", &folder);
+    let front = start_gateway(&format!("tls: {{{tls}}}"), backend.address(), app.address, "");
+    let connector = authority.trusting_client().connector();
     // Twice, so that one connection starts at the endpoint that refuses it.
     for (host, expected) in [
         ("a.test", &backend_certificate),
@@ -40,7 +42,7 @@ async fn the_server_name_decides_who_terminates_tls() {
         let mut client = with_timeout(connect_tls(&connector, &front, host)).await.unwrap();
         assert_eq!(server_cert(&client), *expected, "{host}");
         client.send(&GET.replace("a.test", host)).await;
-        assert_eq!(with_timeout(client.receive()).await.status(), 200, "{host}");
+        assert_eq!(with_timeout(client.read_message()).await.status(), 200, "{host}");
     }
     assert!(
         with_timeout(connect_tls(&connector, &front, "denied.test"))
@@ -52,32 +54,38 @@ async fn the_server_name_decides_who_terminates_tls() {
 #[tokio::test]
 async fn a_listener_without_certificates_relays_a_fragmented_hello_and_ends_idle_connections() {
     let authority = TestCa::new();
-    authority.install("own", &["a.test", "b.test"]);
-    let (backend, app) = tls_gateway(&authority, GATEWAY_CERT, "").await;
-    let front = gateway("", backend.address(), app.address, "proxy: {tunnel_timeout: 1s}");
+    authority.issue_to_files("own", &["a.test", "b.test"]);
+    let (backend, app) = start_tls_gateway(&authority, GATEWAY_CERT_YAML, "").await;
+    let front = start_gateway("", backend.address(), app.address, "proxy: {tunnel_timeout: 1s}");
     let address = front.address();
-    let dribbler = Upstream::spawn(move |mut client, _| async move {
+    let dribbler = MockUpstream::spawn(move |mut client, _| async move {
         let mut server = TcpStream::connect(address).await.unwrap();
         server.set_nodelay(true).unwrap();
         for length in [1, 3, 40] {
             server.write_all(&client.read_exact(length).await).await.unwrap();
             tokio::task::yield_now().await;
         }
-        server.write_all(&client.unread).await.unwrap();
+        server.write_all(&client.read_buffer).await.unwrap();
         let _ = tokio::io::copy_bidirectional(&mut client.stream, &mut server).await;
     })
     .await;
-    let connector = authority.client().connector();
+    let connector = authority.trusting_client().connector();
     let mut client = with_timeout(connect_tls_at(&connector, dribbler.address, "a.test"))
         .await
         .unwrap();
     client.send(GET).await;
-    assert_eq!(with_timeout(client.receive()).await.status(), 200);
-    assert!(with_timeout(client.is_at_end()).await);
+    assert_eq!(with_timeout(client.read_message()).await.status(), 200);
+    assert!(with_timeout(client.is_at_eof()).await);
     assert!(
         with_timeout(connect_tls(&connector, &front, "b.test"))
             .await
             .is_err()
     );
-    assert_eq!(front.send(&GET.replace("a.test", "b.test")).await.status(), 200);
+    assert_eq!(
+        front
+            .send_request(&GET.replace("a.test", "b.test"))
+            .await
+            .status(),
+        200
+    );
 }

@@ -7,7 +7,7 @@ const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
 #[tokio::test]
 async fn malformed_and_unwanted_requests_are_refused_before_the_upstream() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(
         upstream.address,
         "routes:\n  - name: api\n    path_prefix: /api\n    upstream: up\n",
@@ -62,30 +62,30 @@ async fn malformed_and_unwanted_requests_are_refused_before_the_upstream() {
     ];
     with_timeout(async {
         for (request, status, message) in table {
-            let response = gateway.send(request).await;
+            let response = gateway.send_request(request).await;
             assert_eq!(response.status(), *status, "{request}");
-            let body = response.json();
+            let body = response.body_json();
             assert_eq!(body["message"], *message, "{request}");
             assert_eq!(body["fault"], "client", "{request}");
             assert_eq!(
                 Some(body["request_id"].as_str().unwrap()),
-                response.field("x-request-id").as_deref()
+                response.header("x-request-id").as_deref()
             );
-            assert_eq!(response.field("via").as_deref(), Some("1.1 weir"));
+            assert_eq!(response.header("via").as_deref(), Some("1.1 weir"));
         }
         let allowed = gateway
-            .send("TRACE / HTTP/1.1\r\nHost: a\r\n\r\n")
+            .send_request("TRACE / HTTP/1.1\r\nHost: a\r\n\r\n")
             .await
-            .field("allow");
+            .header("allow");
         assert!(allowed.unwrap().starts_with("GET, HEAD, POST"));
     })
     .await;
-    assert_eq!(upstream.connections(), 0);
+    assert_eq!(upstream.connection_count(), 0);
 }
 
 #[tokio::test]
 async fn a_request_with_two_lengths_cannot_smuggle_another() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, "");
     with_timeout(async {
         let mut client = gateway.connect().await;
@@ -98,11 +98,11 @@ async fn a_request_with_two_lengths_cannot_smuggle_another() {
             ))
             .await;
         // RFC 9112 §6.1 allows to go by the chunks alone, if the connection is closed afterwards.
-        client.receive().await;
+        client.read_message().await;
         assert!(
-            client.is_at_end().await,
+            client.is_at_eof().await,
             "a second response came: {:?}",
-            client.unread
+            client.read_buffer
         );
     })
     .await;
@@ -111,7 +111,7 @@ async fn a_request_with_two_lengths_cannot_smuggle_another() {
 
 #[tokio::test]
 async fn heads_over_the_bounds_are_refused() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, "");
     let many: String = (0..101).map(|n| format!("X-{n}: 1\r\n")).collect();
     let large = "x".repeat(70 * 1024);
@@ -121,17 +121,17 @@ async fn heads_over_the_bounds_are_refused() {
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\n{fields}\r\n");
             // The proxy may close before all is written.
             let _ = client.stream.write_all(request.as_bytes()).await;
-            assert_eq!(client.head().await.map(|head| head.status()), Some(431));
+            assert_eq!(client.read_head().await.map(|head| head.status()), Some(431));
         }
     })
     .await;
-    assert_eq!(upstream.connections(), 0);
+    assert_eq!(upstream.connection_count(), 0);
 }
 
 #[tokio::test]
 async fn a_client_that_never_finishes_its_head_is_closed() {
-    let upstream = Upstream::echo().await;
-    let gateway = Gateway::start_with(
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = Gateway::start_with_defaults(
         &format!(
             "proxy:\n  header_read_timeout: 200ms\nupstreams:\n  - name: up\n    targets: [http://{}]\n",
             upstream.address
@@ -144,10 +144,10 @@ async fn a_client_that_never_finishes_its_head_is_closed() {
         slow.send("GET / HTTP/1.1\r\n").await;
         let mut second = gateway.connect().await;
         second.send(GET).await;
-        second.receive().await;
+        second.read_message().await;
         second.send("GET / HT").await;
         for peer in [&mut silent, &mut slow, &mut second] {
-            assert!(peer.is_at_end().await);
+            assert!(peer.is_at_eof().await);
         }
     })
     .await;
@@ -157,19 +157,20 @@ async fn a_client_that_never_finishes_its_head_is_closed() {
 #[tokio::test]
 async fn each_failure_of_an_upstream_has_its_status() {
     // A port that was free a moment ago refuses.
-    let refusing = closed_address().await;
-    let hangup = Upstream::spawn(|mut peer, _| async move { drop(peer.head().await) }).await;
-    let garbage = Upstream::spawn(|mut peer, _| async move {
-        peer.head().await;
+    let refusing = closed_port_address().await;
+    let hangup = MockUpstream::spawn(|mut peer, _| async move { drop(peer.read_head().await) }).await;
+    let garbage = MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await;
         peer.send("SSH-2.0-OpenSSH_9.2\r\n\r\n").await;
     })
     .await;
-    let silent = Upstream::spawn(|mut peer, _| async move { while peer.fill().await {} }).await;
-    let strange = Upstream::spawn(|mut peer, _| async move {
-        peer.head().await;
+    let silent =
+        MockUpstream::spawn(|mut peer, _| async move { while peer.fill_read_buffer().await {} }).await;
+    let strange = MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await;
         peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n")
             .await;
-        peer.fill().await;
+        peer.fill_read_buffer().await;
     })
     .await;
     let table = [
@@ -192,15 +193,16 @@ async fn each_failure_of_an_upstream_has_its_status() {
         let yaml = format!(
             "upstreams:\n  - name: up\n    targets: [http://{target}]\n    response_timeout: 300ms\n"
         );
-        let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+        let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
         let response =
-            with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/plain\r\n\r\n")).await;
+            with_timeout(gateway.send_request("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/plain\r\n\r\n"))
+                .await;
         assert_eq!(
-            (response.status(), response.text().lines().next()),
+            (response.status(), response.body_text().lines().next()),
             (status, Some(message)),
             "{target}"
         );
-        assert!(response.text().ends_with("\nfault: upstream\n"), "{target}");
+        assert!(response.body_text().ends_with("\nfault: upstream\n"), "{target}");
         assert_eq!(
             gateway.metrics().upstreams[0].failures.iter().sum::<u64>(),
             1,
@@ -211,14 +213,14 @@ async fn each_failure_of_an_upstream_has_its_status() {
 
 #[tokio::test]
 async fn a_target_that_refuses_is_passed_over() {
-    let refusing = closed_address().await;
-    let upstream = Upstream::echo().await;
+    let refusing = closed_port_address().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let targets = format!("[http://{refusing}, http://{}]", upstream.address);
     let yaml = format!("upstreams:\n  - name: up\n    targets: {targets}\n");
-    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         for _ in 0..4 {
-            assert_eq!(gateway.send(GET).await.status(), 200);
+            assert_eq!(gateway.send_request(GET).await.status(), 200);
         }
     })
     .await;
@@ -226,8 +228,8 @@ async fn a_target_that_refuses_is_passed_over() {
 
 #[tokio::test]
 async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        peer.head().await;
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await;
         peer.send("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf")
             .await;
     })
@@ -236,9 +238,9 @@ async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
     with_timeout(async {
         let mut client = gateway.connect().await;
         client.send(GET).await;
-        client.head().await.unwrap();
+        client.read_head().await.unwrap();
         assert_eq!(client.read_exact(4).await, b"half");
-        assert!(client.is_at_end().await);
+        assert!(client.is_at_eof().await);
     })
     .await;
     let failures = gateway.metrics().upstreams[0].failures;
@@ -250,56 +252,56 @@ async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
 
 /// Starts an upstream that responds to one request per connection, and closes silently at the second. This simulates an idle
 /// timeout that races with a request.
-async fn closes_at_the_second_request() -> Upstream {
-    Upstream::spawn(|mut peer, _| async move {
-        peer.head().await;
+async fn upstream_closing_on_second_request() -> MockUpstream {
+    MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await;
         peer.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
-        peer.head().await;
+        peer.read_head().await;
     })
     .await
 }
 
 #[tokio::test]
 async fn a_pooled_connection_that_dies_under_a_get_is_replaced_unseen() {
-    let upstream = closes_at_the_second_request().await;
+    let upstream = upstream_closing_on_second_request().await;
     let gateway = Gateway::start(upstream.address, "");
     with_timeout(async {
         let mut client = gateway.connect().await;
         for _ in 0..5 {
             client.send(GET).await;
-            assert_eq!(client.receive().await.text(), "ok");
+            assert_eq!(client.read_message().await.body_text(), "ok");
         }
     })
     .await;
-    assert_eq!(upstream.connections(), 5);
+    assert_eq!(upstream.connection_count(), 5);
     assert_eq!(gateway.metrics().upstreams[0].failures.iter().sum::<u64>(), 0);
 }
 
 #[tokio::test]
 async fn a_post_is_never_sent_twice() {
-    let upstream = closes_at_the_second_request().await;
+    let upstream = upstream_closing_on_second_request().await;
     let gateway = Gateway::start(upstream.address, "");
     with_timeout(async {
         let mut client = gateway.connect().await;
         let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
         client.send(post).await;
-        assert_eq!(client.receive().await.status(), 200);
+        assert_eq!(client.read_message().await.status(), 200);
         client.send(post).await;
-        assert_eq!(client.receive().await.status(), 502);
+        assert_eq!(client.read_message().await.status(), 502);
     })
     .await;
-    assert_eq!(upstream.connections(), 1);
+    assert_eq!(upstream.connection_count(), 1);
 }
 
 #[tokio::test]
 async fn a_client_that_leaves_frees_its_upstream_connection() {
     let (left, mut leaves) = tokio::sync::mpsc::unbounded_channel();
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let left = left.clone();
         async move {
-            peer.head().await;
+            peer.read_head().await;
             left.send("asked").unwrap();
-            assert!(peer.is_at_end().await);
+            assert!(peer.is_at_eof().await);
             left.send("closed").unwrap();
         }
     })
@@ -317,11 +319,12 @@ async fn a_client_that_leaves_frees_its_upstream_connection() {
 
 #[tokio::test]
 async fn a_request_whose_client_goes_away_is_counted_with_its_route() {
-    let upstream = Upstream::spawn(|mut peer, _| async move { while peer.fill().await {} }).await;
+    let upstream =
+        MockUpstream::spawn(|mut peer, _| async move { while peer.fill_read_buffer().await {} }).await;
     let gateway = Gateway::start(upstream.address, "routes: [{name: slow, upstream: up}]\n");
     let mut client = gateway.connect().await;
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
-    eventually("it is under way", async || upstream.connections() == 1).await;
+    eventually("it is under way", async || upstream.connection_count() == 1).await;
     drop(client);
     let gone = || gateway.metrics().refused[RefusalReason::ClientGone as usize];
     eventually("it is counted", async || gone() == 1).await;
@@ -330,16 +333,16 @@ async fn a_request_whose_client_goes_away_is_counted_with_its_route() {
 
 #[tokio::test]
 async fn a_request_with_a_body_that_finds_no_server_closes_its_connection_and_says_so() {
-    let gateway = Gateway::start(closed_address().await, "");
+    let gateway = Gateway::start(closed_port_address().await, "");
     with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello")
             .await;
-        let answer = client.receive().await;
+        let answer = client.read_message().await;
         assert_eq!(answer.status(), 502);
-        assert_eq!(answer.field("connection").as_deref(), Some("close"));
-        assert!(client.is_at_end().await);
+        assert_eq!(answer.header("connection").as_deref(), Some("close"));
+        assert!(client.is_at_eof().await);
     })
     .await;
 }

@@ -5,11 +5,11 @@ use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
 
 use crate::telemetry::metrics::labels::RefusalReason;
-use crate::tests::access_log::{next_log_line, with_access_log};
+use crate::tests::access_log::{next_log_line, start_with_access_log};
 use crate::tests::*;
 
 /// Makes a call, and returns the HTTP status, the headers, and whether they ended the stream.
-async fn call(gateway: &Gateway, path: &str, content_type: &str) -> (u16, HeaderMap, bool) {
+async fn send_grpc_call(gateway: &Gateway, path: &str, content_type: &str) -> (u16, HeaderMap, bool) {
     let mut sender = gateway.connect_http2().await;
     let request = Request::post(format!("http://h.test{path}")).header("content-type", content_type);
     let request = request
@@ -23,12 +23,12 @@ async fn call(gateway: &Gateway, path: &str, content_type: &str) -> (u16, Header
 
 #[tokio::test]
 async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stands_for() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let more =
         "routes: [{name: api, path_prefix: /a, upstream: up}]\nrules: [{name: few, windows: [1/year]}]\n";
-    let (gateway, lines) = with_access_log(upstream.address, more);
+    let (gateway, lines) = start_with_access_log(upstream.address, more);
     with_timeout(async {
-        let (status, headers, is_all) = call(&gateway, "/a", "application/grpc").await;
+        let (status, headers, is_all) = send_grpc_call(&gateway, "/a", "application/grpc").await;
         assert_eq!(
             (status, headers.get("grpc-status"), is_all),
             (200, None, false),
@@ -48,7 +48,7 @@ async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stan
             "the request path contains invalid percent-encoding",
         );
         for (path, content_type, code, message) in [denied, unrouted, malformed] {
-            let (status, headers, is_all) = call(&gateway, path, content_type).await;
+            let (status, headers, is_all) = send_grpc_call(&gateway, path, content_type).await;
             assert_eq!((status, is_all), (200, true), "{path}");
             assert_eq!(headers["content-type"], "application/grpc");
             assert_eq!(
@@ -63,7 +63,7 @@ async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stan
             assert_eq!(headers.contains_key("retry-after"), code == "8", "{path}");
             assert!(headers.contains_key("x-request-id"));
         }
-        let (status, headers, is_all) = call(&gateway, "/a", "application/grpc-web").await;
+        let (status, headers, is_all) = send_grpc_call(&gateway, "/a", "application/grpc-web").await;
         assert_eq!((status, headers.get("grpc-status"), is_all), (429, None, false));
     })
     .await;
@@ -81,7 +81,7 @@ async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stan
 
 #[tokio::test]
 async fn a_denial_tells_client_libraries_whether_and_when_to_retry() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let own = "denied: {headers: {grpc-retry-pushback-ms: '7', x-should-retry: 'true'}}";
     for (rule, pushback, should_retry) in [
         ("rate: 1/60s".to_owned(), Some(30_000..=60_000), None),
@@ -90,14 +90,14 @@ async fn a_denial_tells_client_libraries_whether_and_when_to_retry() {
         ("rate: 1/30d, headers: none".to_owned(), None, None),
     ] {
         let gateway = Gateway::start(upstream.address, &format!("rules: [{{name: r, {rule}}}]"));
-        let ask = || with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
-        assert_eq!(ask().await.field("x-should-retry"), None);
+        let ask = || with_timeout(gateway.send_request("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
+        assert_eq!(ask().await.header("x-should-retry"), None);
         assert_eq!(
-            ask().await.field("x-should-retry").as_deref(),
+            ask().await.header("x-should-retry").as_deref(),
             should_retry,
             "{rule}"
         );
-        let (_, headers, _) = with_timeout(call(&gateway, "/", "application/grpc")).await;
+        let (_, headers, _) = with_timeout(send_grpc_call(&gateway, "/", "application/grpc")).await;
         let millis = headers
             .get("grpc-retry-pushback-ms")
             .map(|value| value.to_str().unwrap().parse::<i64>().unwrap());

@@ -9,9 +9,9 @@ use crate::tests::*;
 const DATE: &str = "Sun, 06 Nov 1994 08:49:37 GMT";
 
 /// Starts an upstream whose status and headers depend on the request path.
-async fn upstream() -> Upstream {
-    Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
+async fn start_scripted_upstream() -> MockUpstream {
+    MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
             let path = request.head.split(' ').nth(1).unwrap();
             let (status, fields) = match path {
                 "/dated" => ("200 OK", format!("Date: {DATE}\r\nContent-Length: 0\r\n")),
@@ -30,7 +30,7 @@ async fn upstream() -> Upstream {
 
 #[tokio::test]
 async fn content_that_is_not_sent_keeps_its_length() {
-    let gateway = Gateway::start(upstream().await.address, "");
+    let gateway = Gateway::start(start_scripted_upstream().await.address, "");
     let cases = [
         ("HEAD", "/", 200),
         ("GET", "/unchanged", 304),
@@ -42,10 +42,10 @@ async fn content_that_is_not_sent_keeps_its_length() {
         for (method, path, status) in cases {
             let request = format!("{method} {path} HTTP/1.1\r\nHost: a\r\n\r\n");
             http1.send(&request).await;
-            let response = http1.head().await.unwrap();
+            let response = http1.read_head().await.unwrap();
             assert_eq!(response.status(), status);
             assert_eq!(
-                response.field("content-length").as_deref(),
+                response.header("content-length").as_deref(),
                 Some("1234"),
                 "{request}"
             );
@@ -67,7 +67,7 @@ async fn content_that_is_not_sent_keeps_its_length() {
 #[tokio::test]
 async fn every_response_has_a_date_and_one_that_has_it_keeps_it() {
     let gateway = Gateway::start(
-        upstream().await.address,
+        start_scripted_upstream().await.address,
         "routes:\n- {name: own, path_prefix: /own, respond: {status: 204}}\n- {name: all, upstream: up}\n",
     );
     with_timeout(async {
@@ -81,8 +81,8 @@ async fn every_response_has_a_date_and_one_that_has_it_keeps_it() {
             client
                 .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
-            let response = client.head().await.unwrap();
-            let date = response.field("date").unwrap();
+            let response = client.read_head().await.unwrap();
+            let date = response.header("date").unwrap();
             assert_eq!(date == DATE, kept, "{path}: {date}");
             assert!(
                 date.len() == DATE.len() && date.ends_with(" GMT"),
@@ -95,20 +95,24 @@ async fn every_response_has_a_date_and_one_that_has_it_keeps_it() {
 
 #[tokio::test]
 async fn an_options_goes_no_further_than_it_may() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, "");
     let ask = async |method, hops| {
         let request = format!("{method} /a HTTP/1.1\r\nHost: a\r\nMax-Forwards: {hops}\r\n\r\n");
-        gateway.send(&request).await
+        gateway.send_request(&request).await
     };
     with_timeout(async {
         let last = ask("OPTIONS", 0).await;
-        assert!(last.field("allow").is_some() && last.status() == 200);
-        assert_eq!(upstream.connections(), 0);
+        assert!(last.header("allow").is_some() && last.status() == 200);
+        assert_eq!(upstream.connection_count(), 0);
         for (method, sent, passed) in [("OPTIONS", 2, 1), ("GET", 0, 0)] {
             let mirrored = ask(method, sent).await;
             let expected = format!("\r\nmax-forwards: {passed}\r\n");
-            assert!(mirrored.text().contains(&expected), "{}", mirrored.text());
+            assert!(
+                mirrored.body_text().contains(&expected),
+                "{}",
+                mirrored.body_text()
+            );
         }
     })
     .await;
@@ -116,7 +120,7 @@ async fn an_options_goes_no_further_than_it_may() {
 
 #[tokio::test]
 async fn a_length_that_an_upstream_says_several_times_is_said_once() {
-    let gateway = Gateway::start(upstream().await.address, "");
+    let gateway = Gateway::start(start_scripted_upstream().await.address, "");
     with_timeout(async {
         let mut client = gateway.connect_http2::<Empty<Bytes>>().await;
         let request = Request::get("http://a/twice").body(Empty::new()).unwrap();

@@ -7,16 +7,16 @@ use http_body_util::{BodyExt, Empty, Full};
 use crate::tests::*;
 
 /// Returns the request head that an echo upstream received.
-fn echoed_head(response: &Message) -> Message {
-    Message {
-        head: response.text().to_owned(),
+fn echoed_head(response: &HttpMessage) -> HttpMessage {
+    HttpMessage {
+        head: response.body_text().to_owned(),
         body: Vec::new(),
     }
 }
 
 #[tokio::test]
 async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_know_of_one() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     with_timeout(async {
         for (proxy, sent, expected) in [
             ("", "", None),
@@ -27,19 +27,19 @@ async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_kn
                 "{proxy}upstreams: [{{name: up, targets: ['http://{}']}}]\n",
                 upstream.address
             );
-            let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+            let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n{sent}\r\n");
-            let response = gateway.send(&request).await;
+            let response = gateway.send_request(&request).await;
             assert_eq!(
-                echoed_head(&response).field("via").as_deref(),
+                echoed_head(&response).header("via").as_deref(),
                 expected,
                 "{proxy}{sent}"
             );
             assert_eq!(
-                echoed_head(&response).field("accept-encoding").as_deref(),
+                echoed_head(&response).header("accept-encoding").as_deref(),
                 Some("gzip")
             );
-            assert_eq!(response.field("via").as_deref(), Some("1.1 weir"));
+            assert_eq!(response.header("via").as_deref(), Some("1.1 weir"));
         }
     })
     .await;
@@ -47,7 +47,7 @@ async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_kn
 
 #[tokio::test]
 async fn a_request_without_content_says_so_where_its_method_wants_some() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, "");
     with_timeout(async {
         let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
@@ -59,16 +59,16 @@ async fn a_request_without_content_says_so_where_its_method_wants_some() {
             (Method::DELETE, None),
         ] {
             let line = format!("{method} / HTTP/1.1\r\nHost: a\r\n\r\n");
-            let over_http1 = echoed_head(&gateway.send(&line).await).field("content-length");
+            let over_http1 = echoed_head(&gateway.send_request(&line).await).header("content-length");
             let request = Request::builder().method(&method).uri("http://a/");
             let response = sender.send_request(request.body(Empty::new()).unwrap()).await;
             let body = response.unwrap().into_body().collect().await.unwrap().to_bytes();
             let head = String::from_utf8(body.to_vec()).unwrap();
-            let over_http2 = Message {
+            let over_http2 = HttpMessage {
                 head,
                 body: Vec::new(),
             }
-            .field("content-length");
+            .header("content-length");
             assert_eq!(
                 (over_http1.as_deref(), over_http2.as_deref()),
                 (length, length),
@@ -81,8 +81,8 @@ async fn a_request_without_content_says_so_where_its_method_wants_some() {
 
 #[tokio::test]
 async fn a_response_ends_with_all_of_its_trailers_that_may_be_some() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
             let more = if request.head.contains("/more") {
                 "ETag: \"1\"\r\nServer-Timing: a\r\nConnection: close\r\nServer-Timing: b\r\n"
             } else {
@@ -118,12 +118,12 @@ async fn a_response_ends_with_all_of_its_trailers_that_may_be_some() {
         }
     })
     .await;
-    assert_eq!(upstream.connections(), 1);
+    assert_eq!(upstream.connection_count(), 1);
 }
 
 #[tokio::test]
 async fn a_path_goes_upstream_as_it_was_written_and_dodges_no_limit() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let rules = "rules:\n  - {name: r, by: path, windows: 3/year}\n";
     let gateway = Gateway::start(upstream.address, rules);
     with_timeout(async {
@@ -134,12 +134,16 @@ async fn a_path_goes_upstream_as_it_was_written_and_dodges_no_limit() {
             ("/ocsp//MEIw/BgUr+A==", 429),
         ] {
             let response = gateway
-                .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+                .send_request(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
             assert_eq!(response.status(), status, "{path}");
             if status == 200 {
                 let line = format!("GET {path} HTTP/1.1\r\n");
-                assert!(response.text().starts_with(&line), "{}", response.text());
+                assert!(
+                    response.body_text().starts_with(&line),
+                    "{}",
+                    response.body_text()
+                );
             }
         }
     })
@@ -148,25 +152,25 @@ async fn a_path_goes_upstream_as_it_was_written_and_dodges_no_limit() {
 
 #[tokio::test]
 async fn a_websocket_that_a_trusted_proxy_took_by_tls_came_by_https() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let yaml = format!(
         "proxy:\n  trusted_proxies: [127.0.0.1]\nupstreams: [{{name: up, targets: ['http://{}']}}]\n\
          routes:\n  - {{name: plain, scheme: http, redirect: {{scheme: https}}}}\n  \
          - {{name: secure, scheme: https, upstream: up}}\n",
         upstream.address
     );
-    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         for (proto, status) in [("wss", 200), ("https", 200), ("ws", 302)] {
             let fields =
                 format!("X-Forwarded-Proto: {proto}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n");
             let response = gateway
-                .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{fields}\r\n"))
+                .send_request(&format!("GET / HTTP/1.1\r\nHost: a\r\n{fields}\r\n"))
                 .await;
             assert_eq!(response.status(), status, "{proto}");
             if status == 200 {
                 assert_eq!(
-                    echoed_head(&response).field("x-forwarded-proto").as_deref(),
+                    echoed_head(&response).header("x-forwarded-proto").as_deref(),
                     Some("https")
                 );
             }
@@ -177,23 +181,26 @@ async fn a_websocket_that_a_trusted_proxy_took_by_tls_came_by_https() {
 
 #[tokio::test]
 async fn an_options_request_goes_no_further_than_it_may() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, "");
     with_timeout(async {
         let ask = |hops: u32| format!("OPTIONS /a HTTP/1.1\r\nHost: a\r\nMax-Forwards: {hops}\r\n\r\n");
-        let last = gateway.send(&ask(0)).await;
-        assert!(last.status() == 200 && last.field("allow").is_some());
-        assert_eq!(upstream.connections(), 0);
-        let response = gateway.send(&ask(3)).await;
-        assert_eq!(echoed_head(&response).field("max-forwards").as_deref(), Some("2"));
+        let last = gateway.send_request(&ask(0)).await;
+        assert!(last.status() == 200 && last.header("allow").is_some());
+        assert_eq!(upstream.connection_count(), 0);
+        let response = gateway.send_request(&ask(3)).await;
+        assert_eq!(
+            echoed_head(&response).header("max-forwards").as_deref(),
+            Some("2")
+        );
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_client_is_told_to_which_protocol_a_server_wants_it_to_switch() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
             let protocol = if request.head.contains("/tls") {
                 "TLS/1.0"
             } else {
@@ -208,11 +215,11 @@ async fn a_client_is_told_to_which_protocol_a_server_wants_it_to_switch() {
     with_timeout(async {
         for (path, expected) in [("/", Some("websocket")), ("/tls", None)] {
             let response = gateway
-                .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+                .send_request(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
             assert_eq!(response.status(), 426);
-            assert_eq!(response.field("upgrade").as_deref(), expected);
-            assert_eq!(response.field("connection").is_some(), expected.is_some());
+            assert_eq!(response.header("upgrade").as_deref(), expected);
+            assert_eq!(response.header("connection").is_some(), expected.is_some());
         }
         // HTTP/2 has no such field.
         let mut sender = gateway.connect_http2::<Full<Bytes>>().await;
@@ -225,14 +232,17 @@ async fn a_client_is_told_to_which_protocol_a_server_wants_it_to_switch() {
 
 #[tokio::test]
 async fn a_response_that_never_has_content_has_no_length() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while peer.head().await.is_some() {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while peer.read_head().await.is_some() {
             peer.send("HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n\r\n")
                 .await;
         }
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    let response = with_timeout(gateway.send("DELETE / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
-    assert_eq!((response.status(), response.field("content-length")), (204, None));
+    let response = with_timeout(gateway.send_request("DELETE / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    assert_eq!(
+        (response.status(), response.header("content-length")),
+        (204, None)
+    );
 }

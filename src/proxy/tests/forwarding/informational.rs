@@ -21,16 +21,16 @@ async fn start_post(gateway: &Gateway, path: &str) -> (ResponseFuture, SendStrea
 }
 
 /// Returns the status of the next interim response, or `None` if the final response comes first.
-async fn interim(response: &mut ResponseFuture) -> Option<u16> {
+async fn next_interim_status(response: &mut ResponseFuture) -> Option<u16> {
     let interim = poll_fn(|cx| response.poll_informational(cx)).await;
     interim.map(|interim| interim.unwrap().status().as_u16())
 }
 
 #[tokio::test]
 async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_then() {
-    let upstream = Upstream::echo().await;
-    let nobody = closed_address().await;
-    let gateway = Gateway::start_with(
+    let upstream = MockUpstream::spawn_echo().await;
+    let nobody = closed_port_address().await;
+    let gateway = Gateway::start_with_defaults(
         &format!(
             "upstreams:\n- {{name: up, targets: [http://{}]}}\n- {{name: gone, targets: [http://{nobody}]}}\n\
              rules: [{{name: r, windows: 2/year}}]\n\
@@ -41,7 +41,7 @@ async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_the
     );
     with_timeout(async {
         let (mut response, mut body) = start_post(&gateway, "/").await;
-        assert_eq!(interim(&mut response).await, Some(100));
+        assert_eq!(next_interim_status(&mut response).await, Some(100));
         body.send_data(Bytes::from_static(b"hello"), true).unwrap();
         let mut response = response.await.unwrap();
         assert_eq!(response.status(), 200);
@@ -49,7 +49,7 @@ async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_the
         assert!(mirrored.ends_with(b"\r\n\r\nhello"), "{mirrored:?}");
         for (path, status) in [("/gone", 502), ("/", 429)] {
             let (mut response, _body) = start_post(&gateway, path).await;
-            assert_eq!(interim(&mut response).await, None, "{path}");
+            assert_eq!(next_interim_status(&mut response).await, None, "{path}");
             assert_eq!(response.await.unwrap().status(), status);
         }
     })
@@ -58,8 +58,8 @@ async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_the
 
 #[tokio::test]
 async fn hints_of_an_upstream_reach_the_client_before_the_response_and_not_without_end() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        peer.head().await;
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await;
         let hint = "HTTP/1.1 103 Early Hints\r\nLink: </a.css>; rel=preload\r\nConnection: x-hop\r\nX-Hop: 1\r\n\r\n";
         peer.send(&hint.repeat(100)).await;
         peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
@@ -77,7 +77,7 @@ async fn hints_of_an_upstream_reach_the_client_before_the_response_and_not_witho
         assert_eq!(hint.headers()["link"], "</a.css>; rel=preload");
         assert_eq!(hint.headers().len(), 1, "{hint:?}");
         let mut hints = 1;
-        while interim(&mut response).await.is_some() {
+        while next_interim_status(&mut response).await.is_some() {
             hints += 1;
         }
         assert!((2..=16).contains(&hints), "{hints}");
@@ -88,14 +88,14 @@ async fn hints_of_an_upstream_reach_the_client_before_the_response_and_not_witho
 
 #[tokio::test]
 async fn an_empty_http1_upload_gets_its_100_whether_it_is_admitted_or_denied() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, "rules: [{name: r, windows: 1/year}]");
     let mut client = gateway.connect().await;
     for status in [200, 429] {
         client
             .send("PUT /b/k HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 0\r\n\r\n")
             .await;
-        assert_eq!(with_timeout(client.receive()).await.status(), 100);
-        assert_eq!(with_timeout(client.receive()).await.status(), status);
+        assert_eq!(with_timeout(client.read_message()).await.status(), 100);
+        assert_eq!(with_timeout(client.read_message()).await.status(), status);
     }
 }

@@ -9,7 +9,7 @@ use crate::tests::*;
 const UPLOAD_BYTES: usize = 16 << 20;
 
 /// Sends `head` and a body of `UPLOAD_BYTES`, chunked if no length is declared, and then reads the response.
-async fn upload(gateway: &Gateway, head: &str) -> Message {
+async fn upload_and_read_response(gateway: &Gateway, head: &str) -> HttpMessage {
     let mut client = gateway.connect().await;
     client.send(head).await;
     let is_chunked = head.contains("chunked");
@@ -21,22 +21,22 @@ async fn upload(gateway: &Gateway, head: &str) -> Message {
     if is_chunked {
         client.send("\r\n0\r\n\r\n").await;
     }
-    client.receive().await
+    client.read_message().await
 }
 
 #[tokio::test]
 async fn whoever_reads_only_after_a_large_upload_gets_the_answer() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
         // What comes for `/small` is too large before it is answered.
         if peer
-            .head()
+            .read_head()
             .await
             .is_some_and(|head| !head.head.contains("/small"))
         {
             let refusal = "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno";
             peer.send(refusal).await;
         }
-        while peer.fill().await {}
+        while peer.fill_read_buffer().await {}
     })
     .await;
     let gateway = Gateway::start(
@@ -56,7 +56,11 @@ async fn whoever_reads_only_after_a_large_upload_gets_the_answer() {
             ("/", &format!("{length}\r\nExpect: other"), 417),
         ] {
             let head = format!("POST {path} HTTP/1.1\r\nHost: a\r\n{framing}\r\n\r\n");
-            assert_eq!(upload(&gateway, &head).await.status(), status, "{head}");
+            assert_eq!(
+                upload_and_read_response(&gateway, &head).await.status(),
+                status,
+                "{head}"
+            );
         }
     })
     .await;
@@ -64,12 +68,12 @@ async fn whoever_reads_only_after_a_large_upload_gets_the_answer() {
 
 #[tokio::test]
 async fn whoever_uploads_for_ever_is_cut_off() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let yaml = format!(
         "proxy:\n  discard_timeout: 200ms\nupstreams: [{{name: up, targets: [http://{}]}}]\n",
         upstream.address
     );
-    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         let mut client = gateway.connect().await;
         client
@@ -82,14 +86,14 @@ async fn whoever_uploads_for_ever_is_cut_off() {
 
 #[tokio::test]
 async fn a_stop_does_not_wait_for_clients_that_were_refused() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, "");
     with_timeout(async {
         let mut http1 = gateway.connect().await;
         http1
             .send("POST / HTTP/1.1\r\nHost: a\r\nExpect: other\r\nContent-Length: 999999999999\r\n\r\n")
             .await;
-        assert_eq!(http1.receive().await.status(), 417);
+        assert_eq!(http1.read_message().await.status(), 417);
         let stream = TcpStream::connect(gateway.address()).await.unwrap();
         let (client, connection) = h2::client::handshake(stream).await.unwrap();
         tokio::spawn(connection);
@@ -121,14 +125,14 @@ async fn a_stop_does_not_wait_for_clients_that_were_refused() {
 
 #[tokio::test]
 async fn a_client_that_truncates_a_rejected_upload_gets_the_whole_response() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        peer.head().await;
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await;
         peer.send("HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\n")
             .await;
         // So that the head is read alone. Without it, the test has less to find.
         tokio::time::sleep(Duration::from_millis(50)).await;
         peer.send("no").await;
-        while peer.fill().await {}
+        while peer.fill_read_buffer().await {}
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");

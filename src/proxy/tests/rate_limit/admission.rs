@@ -2,14 +2,14 @@
 
 use std::sync::Mutex;
 
-use weir_kong::{PolicyMapping, convert};
+use weir_kong::{SyncPolicyMapping, convert};
 
 use crate::tests::*;
 
 const GET: &str = "GET /p HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /// Returns a rule that allows two requests in a window longer than any test.
-fn two_per_year(by: &str) -> String {
+fn two_per_year_rule_yaml(by: &str) -> String {
     format!("rules:\n  - name: r\n    by: {by}\n    windows: [2/year]\n")
 }
 
@@ -17,10 +17,10 @@ fn two_per_year(by: &str) -> String {
 async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upstream() {
     let asked = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&asked);
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let counter = Arc::clone(&counter);
         async move {
-            while peer.head().await.is_some() {
+            while peer.read_head().await.is_some() {
                 counter.fetch_add(1, SeqCst);
                 peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
             }
@@ -32,33 +32,33 @@ async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upst
         "upstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
     );
-    let gateway = Gateway::start_with(
-        &format!("{proxy}{up}{}", two_per_year("ip")),
+    let gateway = Gateway::start_with_defaults(
+        &format!("{proxy}{up}{}", two_per_year_rule_yaml("ip")),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
     with_timeout(async {
         for remaining in ["1", "0"] {
-            let response = gateway.send(GET).await;
+            let response = gateway.send_request(GET).await;
             assert_eq!(response.status(), 200);
-            assert_eq!(response.field("x-ratelimit-limit-year").as_deref(), Some("2"));
+            assert_eq!(response.header("x-ratelimit-limit-year").as_deref(), Some("2"));
             assert_eq!(
-                response.field("x-ratelimit-remaining-year").as_deref(),
+                response.header("x-ratelimit-remaining-year").as_deref(),
                 Some(remaining)
             );
-            assert_eq!(response.field("retry-after"), None);
-            assert_eq!(response.field("x-weir-node").as_deref(), Some("n1"));
+            assert_eq!(response.header("retry-after"), None);
+            assert_eq!(response.header("x-weir-node").as_deref(), Some("n1"));
         }
-        let denied = gateway.send(GET).await;
+        let denied = gateway.send_request(GET).await;
         assert_eq!(denied.status(), 429);
-        assert_eq!(denied.json()["message"], "API rate limit exceeded");
-        assert_eq!(denied.field("x-ratelimit-remaining-year").as_deref(), Some("0"));
-        assert_eq!(denied.field("retry-after"), denied.field("ratelimit-reset"));
-        let window = denied.field("x-weir-window").unwrap().parse::<u64>().unwrap();
-        assert!(window > 0 && denied.field("x-weir-node").is_some());
+        assert_eq!(denied.body_json()["message"], "API rate limit exceeded");
+        assert_eq!(denied.header("x-ratelimit-remaining-year").as_deref(), Some("0"));
+        assert_eq!(denied.header("retry-after"), denied.header("ratelimit-reset"));
+        let window = denied.header("x-weir-window").unwrap().parse::<u64>().unwrap();
+        assert!(window > 0 && denied.header("x-weir-node").is_some());
         let html = gateway
-            .send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n\r\n")
+            .send_request("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n\r\n")
             .await;
-        assert!(html.text().contains("<h1>API rate limit exceeded</h1>"));
+        assert!(html.body_text().contains("<h1>API rate limit exceeded</h1>"));
     })
     .await;
     let metrics = gateway.metrics();
@@ -68,20 +68,21 @@ async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upst
 
 #[tokio::test]
 async fn a_failed_upstream_does_not_hide_the_limits_and_hidden_limits_stay_hidden() {
-    let refusing = closed_address().await;
-    let response = with_timeout(Gateway::start(refusing, &two_per_year("all")).send(GET)).await;
+    let refusing = closed_port_address().await;
+    let response =
+        with_timeout(Gateway::start(refusing, &two_per_year_rule_yaml("all")).send_request(GET)).await;
     assert_eq!(response.status(), 502);
-    assert_eq!(response.field("ratelimit-remaining").as_deref(), Some("1"));
+    assert_eq!(response.header("ratelimit-remaining").as_deref(), Some("1"));
 
-    let hidden = format!("limits:\n  hide_headers: true\n{}", two_per_year("all"));
+    let hidden = format!("limits:\n  hide_headers: true\n{}", two_per_year_rule_yaml("all"));
     let gateway = Gateway::start(refusing, &hidden);
     with_timeout(async {
         for status in [502, 502, 429] {
-            let response = gateway.send(GET).await;
+            let response = gateway.send_request(GET).await;
             assert_eq!(response.status(), status);
             let shown = ["ratelimit-limit", "x-ratelimit-limit-year", "retry-after"];
             assert!(
-                shown.iter().all(|name| response.field(name).is_none()),
+                shown.iter().all(|name| response.header(name).is_none()),
                 "{}",
                 response.head
             );
@@ -92,39 +93,39 @@ async fn a_failed_upstream_does_not_hide_the_limits_and_hidden_limits_stay_hidde
 
 #[tokio::test]
 async fn each_rule_counts_by_what_it_names() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let ask = |fields: &str, path: &str| format!("GET {path} HTTP/1.1\r\nHost: a\r\n{fields}\r\n");
     let statuses = async |gateway: &Gateway, requests: &[String]| {
         let mut statuses = Vec::new();
         for request in requests {
-            statuses.push(gateway.send(request).await.status());
+            statuses.push(gateway.send_request(request).await.status());
         }
         statuses
     };
     with_timeout(async {
         // A missing header counts by address; the header's own values each for themselves.
-        let gateway = Gateway::start(upstream.address, &two_per_year("header:x-key"));
+        let gateway = Gateway::start(upstream.address, &two_per_year_rule_yaml("header:x-key"));
         let (a, b) = (ask("X-Key: a\r\n", "/"), ask("X-Key: b\r\n", "/"));
         let none = ask("", "/");
         let requests = [&a, &a, &a, &b, &none, &none, &none, &b].map(Clone::clone);
         assert_eq!(statuses(&gateway, &requests).await, [200, 200, 429, 200, 200, 200, 429, 200]);
 
         // An encoded path is the same path.
-        let gateway = Gateway::start(upstream.address, &two_per_year("path"));
+        let gateway = Gateway::start(upstream.address, &two_per_year_rule_yaml("path"));
         let requests = ["/p", "/%70", "/p?x=1", "/q"].map(|path| ask("", path));
         assert_eq!(statuses(&gateway, &requests).await, [200, 200, 429, 200]);
 
         // Only a trusted peer speaks for others.
         let requests = ["203.0.113.1", "203.0.113.1", "203.0.113.1", "203.0.113.2"]
             .map(|client| ask(&format!("X-Forwarded-For: {client}\r\n"), "/"));
-        let gateway = Gateway::start(upstream.address, &two_per_year("ip"));
+        let gateway = Gateway::start(upstream.address, &two_per_year_rule_yaml("ip"));
         assert_eq!(statuses(&gateway, &requests).await, [200, 200, 429, 429]);
         let yaml = format!(
             "proxy:\n  trusted_proxies: [127.0.0.0/8]\nupstreams:\n  - name: up\n    targets: [http://{}]\n{}",
             upstream.address,
-            two_per_year("ip")
+            two_per_year_rule_yaml("ip")
         );
-        let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+        let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
         assert_eq!(statuses(&gateway, &requests).await, [200, 200, 429, 200]);
     })
     .await;
@@ -132,7 +133,7 @@ async fn each_rule_counts_by_what_it_names() {
 
 #[tokio::test]
 async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule_that_says_so() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let address = upstream.address;
     let traffic = format!(
         "proxy:\n  trusted_proxies: [127.0.0.0/8]\nupstreams:\n  - {{name: one, targets: ['http://{address}']}}\n\
@@ -154,14 +155,14 @@ async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule
         ("all", [429, 429, 429, 429]),
     ] {
         let rule = format!("rules: [{{name: r, by: {by}, windows: [1/year]}}]\n");
-        let gateway = Gateway::start_with(
+        let gateway = Gateway::start_with_defaults(
             &format!("{traffic}{rule}"),
             Arc::new(|| Box::pin(std::future::ready(()))),
         );
         let ask = async |(method, path, client): (&str, &str, u8)| {
             let head = format!("{method} {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n");
             let client = format!("X-Forwarded-For: 203.0.113.{client}\r\n\r\n");
-            with_timeout(gateway.send(&format!("{head}{client}")))
+            with_timeout(gateway.send_request(&format!("{head}{client}")))
                 .await
                 .status()
         };
@@ -174,20 +175,20 @@ async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule
 
 #[tokio::test]
 async fn a_rule_of_one_route_leaves_the_others_alone() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let routes =
         "routes:\n  - name: all\n    upstream: up\n  - name: p\n    path_prefix: /p\n    upstream: up\n";
     let gateway = Gateway::start(
         upstream.address,
-        &format!("{routes}{}    route: p\n", two_per_year("route")),
+        &format!("{routes}{}    route: p\n", two_per_year_rule_yaml("route")),
     );
     with_timeout(async {
         for (path, status) in [("/p/1", 200), ("/p/2", 200), ("/p/3", 429), ("/q", 200)] {
             let response = gateway
-                .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+                .send_request(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
             assert_eq!(
-                (response.status(), response.field("ratelimit-limit").is_some()),
+                (response.status(), response.header("ratelimit-limit").is_some()),
                 (status, path != "/q")
             );
         }
@@ -199,10 +200,10 @@ async fn a_rule_of_one_route_leaves_the_others_alone() {
 async fn peers_are_told_before_the_upstream_is_asked() {
     let order = Arc::new(Mutex::new(Vec::new()));
     let (announced, asked) = (Arc::clone(&order), Arc::clone(&order));
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let asked = Arc::clone(&asked);
         async move {
-            peer.head().await;
+            peer.read_head().await;
             asked.lock().unwrap().push("asked");
             peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
         }
@@ -216,8 +217,8 @@ async fn peers_are_told_before_the_upstream_is_asked() {
         announced.lock().unwrap().push("announced");
         Box::pin(std::future::ready(()))
     });
-    let gateway = Gateway::start_with(&format!("{up}{}", two_per_year("ip")), on_due);
-    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 200);
+    let gateway = Gateway::start_with_defaults(&format!("{up}{}", two_per_year_rule_yaml("ip")), on_due);
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 200);
     assert_eq!(*order.lock().unwrap(), ["announced", "asked"]);
 }
 
@@ -225,14 +226,17 @@ async fn peers_are_told_before_the_upstream_is_asked() {
 async fn names_of_header_fields_are_written_as_kong_writes_them_if_asked() {
     let rule = "all_routes: {response_headers: {set: {demo: injected, X-API-Name: a}, always: true}}\n\
                 rules:\n  - {name: r, by: ip, windows: [5/minute, 3/10s]}\n";
-    let refusing = closed_address().await;
+    let refusing = closed_port_address().await;
     let head = async |case: &str| {
         let upstream = format!("upstreams: [{{name: up, targets: ['http://{refusing}']}}]\n");
         let yaml = format!("proxy:\n  header_case: {case}\n{upstream}{rule}");
         let asked = "GET /p HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
-        with_timeout(Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(())))).send(asked))
-            .await
-            .head
+        with_timeout(
+            Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+                .send_request(asked),
+        )
+        .await
+        .head
     };
     let names = |head: &str| -> Vec<String> {
         let lines = head.lines().filter_map(|line| line.split_once(':'));
@@ -257,7 +261,7 @@ async fn names_of_header_fields_are_written_as_kong_writes_them_if_asked() {
 
 #[tokio::test]
 async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin_is_for() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let plugin = "plugins: [{name: rate-limiting, config: {year: 2, limit_by: path, path: /x}}]";
     let service = |name: &str, routes: &str| {
         format!(
@@ -275,12 +279,12 @@ async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin
             .replace("routes", &format!("{plugin}, routes")),
     ];
     let file = format!("_format_version: '3.0'\nservices:\n{}{plugin}", services.concat());
-    let conversion = convert("kong.yml", &file, PolicyMapping::Followed).unwrap();
+    let conversion = convert("kong.yml", &file, SyncPolicyMapping::Followed).unwrap();
     assert!(conversion.findings.is_empty(), "{:?}", conversion.findings);
     let proxy = "proxy: {workers: 1, trusted_proxies: [127.0.0.0/8], ";
     let yaml = conversion.yaml.replace("proxy: {", proxy);
     let yaml = format!("node_id: n1\nlisten: [127.0.0.1:0]\n{yaml}");
-    let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         for (path, requests, expected) in [
             // For everything: one count for all services. The path is the same however it is written.
@@ -317,7 +321,7 @@ async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin
                 let request = format!(
                     "GET {path} HTTP/1.1\r\nHost: {host}\r\nX-Forwarded-For: 192.0.2.{client}\r\n\r\n"
                 );
-                let answer = gateway.send(&request).await;
+                let answer = gateway.send_request(&request).await;
                 assert_eq!(answer.status(), expected, "{path} of {host} for {client}\n{yaml}");
             }
         }
@@ -327,15 +331,15 @@ async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin
 
 #[tokio::test]
 async fn clients_get_kongs_headers_and_those_of_the_ietf_where_they_are_to_have_both() {
-    let upstream = Upstream::echo().await;
-    let both = format!("limits: {{headers: both}}\n{}", two_per_year("ip"));
+    let upstream = MockUpstream::spawn_echo().await;
+    let both = format!("limits: {{headers: both}}\n{}", two_per_year_rule_yaml("ip"));
     let gateway = Gateway::start(upstream.address, &both);
     with_timeout(async {
         for (status, left) in [(200, "1"), (200, "0"), (429, "0")] {
-            let response = gateway.send(GET).await;
+            let response = gateway.send_request(GET).await;
             let field = |name: &str| {
                 response
-                    .field(name)
+                    .header(name)
                     .unwrap_or_else(|| panic!("no {name}: {response:?}"))
             };
             assert_eq!(response.status(), status);

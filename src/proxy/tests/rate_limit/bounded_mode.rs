@@ -1,7 +1,7 @@
 //! Requests that wait for tokens in bounded mode. The tests simulate replication and the peers.
 
 use tokio::sync::mpsc;
-use weir_core::table::{RowRef, Shortfall};
+use weir_core::table::{RowRef, TokenShortfall};
 use weir_node::admission::WaitOutcome;
 
 use crate::FlushFuture;
@@ -12,12 +12,12 @@ const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 /// A node without a share of tokens, whose windows are longer than any test.
 struct BoundedNode {
     gateway: Gateway,
-    wakeups: mpsc::UnboundedReceiver<()>,
+    gossip_wakeups: mpsc::UnboundedReceiver<()>,
 }
 
 impl BoundedNode {
     async fn start(wait: &str, windows: &str) -> Self {
-        let upstream = Upstream::echo().await;
+        let upstream = MockUpstream::spawn_echo().await;
         let (wake, woken) = mpsc::unbounded_channel();
         let on_due: GossipWaker = Arc::new(move || {
             wake.send(()).unwrap();
@@ -29,42 +29,42 @@ impl BoundedNode {
              rules:\n  - {{name: r, windows: [{windows}]}}\n",
             upstream.address
         );
-        let gateway = Gateway::start_with(&yaml, on_due);
+        let gateway = Gateway::start_with_defaults(&yaml, on_due);
         Self {
             gateway,
-            wakeups: woken,
+            gossip_wakeups: woken,
         }
     }
 
     /// Waits until replication is woken, and returns the next row that needs tokens.
-    async fn next_shortfall(&mut self) -> Shortfall {
+    async fn next_token_shortfall(&mut self) -> TokenShortfall {
         loop {
             if let Some(short) = self.gateway.shared.limiter().counters().take_wanted() {
                 return short;
             }
-            self.wakeups.recv().await.unwrap();
+            self.gossip_wakeups.recv().await.unwrap();
         }
     }
 
     /// Sends another request through the worker. After its response, the requests that woke replication have been evaluated
     /// again and are waiting.
-    async fn until_waiting(&self) {
-        let malformed = self.gateway.send("GET / HTTP/1.1\r\n\r\n").await;
+    async fn wait_until_requests_queued(&self) {
+        let malformed = self.gateway.send_request("GET / HTTP/1.1\r\n\r\n").await;
         assert_eq!(malformed.status(), 400);
     }
 
-    fn grant(&self, row: RowRef, allowance: u64, gained: u64) {
+    fn grant_tokens(&self, row: RowRef, allowance: u64, gained: u64) {
         let limiter = self.gateway.shared.limiter();
         limiter.counters().raise_allowance(row, allowance);
         limiter.waiting().rights_came(row, gained);
     }
 
-    fn waiting(&self) -> usize {
+    fn waiting_request_count(&self) -> usize {
         self.gateway.shared.limiter().waiting().stats().waiting
     }
 
     /// Returns the number of waits that ended with `end`.
-    fn ended_waits(&self, end: WaitOutcome) -> u64 {
+    fn ended_wait_count(&self, end: WaitOutcome) -> u64 {
         self.gateway.metrics().waits[end as usize]
     }
 }
@@ -91,32 +91,35 @@ async fn a_request_without_tokens_waits_and_passes_when_they_arrive() {
             let mut client = node.gateway.connect().await;
             client.send(GET).await;
             clients.push(client);
-            let short = node.next_shortfall().await;
+            let short = node.next_token_shortfall().await;
             // Who is wanted for is in the room already.
             let largest = node.gateway.shared.limiter().waiting().largest(short.row);
             assert_eq!((short.hits, largest), (1, 1));
             row = Some(short.row);
         }
         let row = row.unwrap();
-        node.until_waiting().await;
+        node.wait_until_requests_queued().await;
         // Rights for two: those who came first have them.
-        node.grant(row, 2, 2);
+        node.grant_tokens(row, 2, 2);
         for client in &mut clients[..2] {
-            assert_eq!(client.receive().await.status(), 200);
+            assert_eq!(client.read_message().await.status(), 200);
         }
-        node.grant(row, 3, 1);
-        let last = clients[2].receive().await;
-        assert_eq!(last.field("ratelimit-remaining").as_deref(), Some("2"));
+        node.grant_tokens(row, 3, 1);
+        let last = clients[2].read_message().await;
+        assert_eq!(last.header("ratelimit-remaining").as_deref(), Some("2"));
         // The next finds some at once.
-        node.grant(row, 4, 1);
-        assert_eq!(node.gateway.send(GET).await.status(), 200);
+        node.grant_tokens(row, 4, 1);
+        assert_eq!(node.gateway.send_request(GET).await.status(), 200);
         let metrics = node.gateway.metrics();
         assert_eq!(
-            (node.ended_waits(WaitOutcome::Served), metrics.waits_started),
+            (node.ended_wait_count(WaitOutcome::Served), metrics.waits_started),
             (3, 3)
         );
         assert_eq!(metrics.wait_time.iter().sum::<u64>(), 3);
-        assert_eq!((metrics.admitted, metrics.denied, node.waiting()), (4, 0, 0));
+        assert_eq!(
+            (metrics.admitted, metrics.denied, node.waiting_request_count()),
+            (4, 0, 0)
+        );
     })
     .await;
 }
@@ -127,14 +130,14 @@ async fn a_wait_ends_with_the_last_tokens_or_at_its_timeout() {
         let mut node = BoundedNode::start("10s", "5/year").await;
         let mut client = node.gateway.connect().await;
         client.send(GET).await;
-        let row = node.next_shortfall().await.row;
+        let row = node.next_token_shortfall().await.row;
         node.gateway.shared.limiter().waiting().exhausted(row);
-        assert_eq!(client.receive().await.status(), 429);
-        assert_eq!(node.ended_waits(WaitOutcome::Exhausted), 1);
+        assert_eq!(client.read_message().await.status(), 429);
+        assert_eq!(node.ended_wait_count(WaitOutcome::Exhausted), 1);
 
         // Peers spent the rest: nobody waits for what is not there.
         node.gateway.shared.limiter().counters().replace_peers(row, 5);
-        assert_eq!(node.gateway.send(GET).await.status(), 429);
+        assert_eq!(node.gateway.send_request(GET).await.status(), 429);
         let metrics = node.gateway.metrics();
         assert_eq!(
             (metrics.waits_started, metrics.denied, metrics.denied_short),
@@ -143,12 +146,18 @@ async fn a_wait_ends_with_the_last_tokens_or_at_its_timeout() {
 
         for (wait, started) in [("5ms", 1), ("0s", 0)] {
             let mut node = BoundedNode::start(wait, "5/year").await;
-            let denied = node.gateway.send(GET).await;
-            assert_eq!((denied.status(), node.next_shortfall().await.hits), (429, 1));
-            assert_eq!(denied.field("ratelimit-remaining").as_deref(), Some("0"));
+            let denied = node.gateway.send_request(GET).await;
+            assert_eq!(
+                (denied.status(), node.next_token_shortfall().await.hits),
+                (429, 1)
+            );
+            assert_eq!(denied.header("ratelimit-remaining").as_deref(), Some("0"));
             let metrics = node.gateway.metrics();
             assert_eq!(
-                (metrics.waits_started, node.ended_waits(WaitOutcome::TimedOut)),
+                (
+                    metrics.waits_started,
+                    node.ended_wait_count(WaitOutcome::TimedOut)
+                ),
                 (started, started)
             );
             assert_eq!((metrics.denied_short, metrics.denied_without_share), (1, 1));
@@ -167,30 +176,30 @@ async fn a_client_that_disconnects_leaves_the_queue_and_spends_no_token() {
             client.send(GET).await;
             clients.push(client);
         }
-        let month = node.next_shortfall().await.row;
-        assert_eq!(node.next_shortfall().await.row, month);
+        let month = node.next_token_shortfall().await.row;
+        assert_eq!(node.next_token_shortfall().await.row, month);
         drop(clients.remove(0));
-        while node.waiting() > 1 {
+        while node.waiting_request_count() > 1 {
             tokio::task::yield_now().await;
         }
-        node.grant(month, 1, 1);
+        node.grant_tokens(month, 1, 1);
         // The right of one window is no use without one of the other, for which it waits in turn.
-        let year = node.next_shortfall().await.row;
+        let year = node.next_token_shortfall().await.row;
         assert_ne!(year, month);
         let shared = Arc::clone(&node.gateway.shared);
         let own = |row| shared.limiter().counters().view(row).unwrap().own;
         assert_eq!([month, year].map(own), [0, 0]);
-        node.grant(year, 1, 1);
-        assert_eq!(clients[0].receive().await.status(), 200);
+        node.grant_tokens(year, 1, 1);
+        assert_eq!(clients[0].read_message().await.status(), 200);
         assert_eq!([month, year].map(own), [1, 1]);
         assert_eq!(
             (
-                node.ended_waits(WaitOutcome::Served),
-                node.ended_waits(WaitOutcome::ClientGone)
+                node.ended_wait_count(WaitOutcome::Served),
+                node.ended_wait_count(WaitOutcome::ClientGone)
             ),
             (1, 1)
         );
-        assert_eq!(node.waiting(), 0);
+        assert_eq!(node.waiting_request_count(), 0);
     })
     .await;
 }
@@ -201,16 +210,16 @@ async fn a_request_is_denied_at_once_if_the_queue_is_full() {
         let mut node = BoundedNode::start("10s", "5/year").await;
         let mut client = node.gateway.connect().await;
         client.send(GET).await;
-        let short = node.next_shortfall().await;
+        let short = node.next_token_shortfall().await;
         let shared = Arc::clone(&node.gateway.shared);
         let room = shared.limiter().waiting();
         let others: Vec<_> = std::iter::from_fn(|| room.enter(&[short])).collect();
-        assert_eq!(node.gateway.send(GET).await.status(), 429);
+        assert_eq!(node.gateway.send_request(GET).await.status(), 429);
         drop(others);
         let metrics = node.gateway.metrics();
         assert_eq!((metrics.turned_away, metrics.waits_started), (1, 1));
-        node.grant(short.row, 1, 1);
-        assert_eq!(client.receive().await.status(), 200);
+        node.grant_tokens(short.row, 1, 1);
+        assert_eq!(client.read_message().await.status(), 200);
     })
     .await;
 }

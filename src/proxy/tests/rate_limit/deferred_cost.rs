@@ -1,9 +1,9 @@
 //! `hits.hold: false`.
 
-use crate::tests::auth::jwt::get;
+use crate::tests::auth::jwt::send_get;
 use crate::tests::*;
 
-fn rule(more: &str) -> String {
+fn error_limit_rule_yaml(more: &str) -> String {
     format!("rules: [{{name: errors, windows: 2/year, hits: {{statuses: [4xx], hold: false}}, {more}}}]\n")
 }
 
@@ -12,10 +12,10 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
     for more in ["", "algorithm: sliding", "ban: {after: 1/hour, for: 1h}"] {
         let (arrived, (release, released)) = (Arc::new(AtomicUsize::new(0)), watch::channel(false));
         let counter = Arc::clone(&arrived);
-        let app = Upstream::spawn(move |mut peer, _| {
+        let app = MockUpstream::spawn(move |mut peer, _| {
             let (counter, mut released) = (Arc::clone(&counter), released.clone());
             async move {
-                while let Some(request) = peer.head().await {
+                while let Some(request) = peer.read_head().await {
                     counter.fetch_add(1, SeqCst);
                     released.wait_for(|it| *it).await.unwrap();
                     let status = &request.head[5..8];
@@ -25,7 +25,7 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
             }
         })
         .await;
-        let gateway = Gateway::start(app.address, &rule(more));
+        let gateway = Gateway::start(app.address, &error_limit_rule_yaml(more));
         with_timeout(async {
             for (round, status) in [(1, 200), (2, 404)] {
                 release.send_replace(false);
@@ -43,13 +43,13 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
                 eventually("it has gone", async || gateway.metrics().in_flight == 5).await;
                 release.send_replace(true);
                 for mut client in clients {
-                    let response = client.receive().await;
+                    let response = client.read_message().await;
                     assert_eq!(response.status(), status, "{more}");
                     let remaining = if status == 200 { "2" } else { "1" };
-                    assert_eq!(response.field("ratelimit-remaining").as_deref(), Some(remaining));
+                    assert_eq!(response.header("ratelimit-remaining").as_deref(), Some(remaining));
                 }
             }
-            assert_eq!(get(&gateway, "/200", "").await.status(), 429);
+            assert_eq!(send_get(&gateway, "/200", "").await.status(), 429);
             let key = gateway.shared.hasher().hash(
                 &gateway
                     .shared
@@ -71,18 +71,21 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
 
 #[tokio::test]
 async fn failed_logins_count_without_a_hold() {
-    let app = Upstream::echo().await;
+    let app = MockUpstream::spawn_echo().await;
     let consumers = format!("consumers: [{{name: a, keys: ['sha256:{}']}}]\n", "1".repeat(64));
     let gateway = Gateway::start(
         app.address,
-        &format!("{consumers}all_routes: {{auth: on}}\n{}", rule("")),
+        &format!(
+            "{consumers}all_routes: {{auth: on}}\n{}",
+            error_limit_rule_yaml("")
+        ),
     );
     for (status, remaining) in [(401, "1"), (401, "0"), (429, "0")] {
-        let response = with_timeout(get(&gateway, "/", "")).await;
+        let response = with_timeout(send_get(&gateway, "/", "")).await;
         assert_eq!(
             (
                 response.status(),
-                response.field("ratelimit-remaining").as_deref()
+                response.header("ratelimit-remaining").as_deref()
             ),
             (status, Some(remaining))
         );
@@ -97,18 +100,20 @@ fn it_needs_a_cost_from_the_response_and_only_windows() {
             &format!("node_id: a\nupstreams: [{{name: u, targets: 'http://a'}}]\n{rule}"),
         )
     };
-    let config = read(&rule("")).unwrap();
+    let config = read(&error_limit_rule_yaml("")).unwrap();
     assert_eq!(config.to_json()["rules"][0]["hits"]["hold"], false);
     assert_ne!(
         config.digest(),
-        read(&rule("").replace("false", "true")).unwrap().digest()
+        read(&error_limit_rule_yaml("").replace("false", "true"))
+            .unwrap()
+            .digest()
     );
     for wrong in [
-        rule("rate: 1/second"),
-        rule("concurrent: 1"),
-        rule("overrides: [{name: t, for: 10.0.0.1, rate: 1/second}]"),
-        rule("").replace("statuses: [4xx]", "all: 1"),
-        rule("").replace("statuses: [4xx]", "all: 1, usage: tokens"),
+        error_limit_rule_yaml("rate: 1/second"),
+        error_limit_rule_yaml("concurrent: 1"),
+        error_limit_rule_yaml("overrides: [{name: t, for: 10.0.0.1, rate: 1/second}]"),
+        error_limit_rule_yaml("").replace("statuses: [4xx]", "all: 1"),
+        error_limit_rule_yaml("").replace("statuses: [4xx]", "all: 1, usage: tokens"),
     ] {
         assert!(
             read(&wrong).unwrap_err().to_string().contains("hits.hold"),

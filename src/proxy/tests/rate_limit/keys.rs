@@ -10,29 +10,29 @@ const ONE_OF_EXAMPLE: &str = include_str!("../../../../docs/examples/one-of.yaml
 const SHARED_EXAMPLE: &str = include_str!("../../../../docs/examples/shared.yaml");
 
 /// Runs `example` in front of `upstream`, with windows that do not end during the test.
-fn run(example: &str, upstream: &Upstream) -> Gateway {
+fn start_example_gateway(example: &str, upstream: &MockUpstream) -> Gateway {
     let yaml = example
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9000", &upstream.address.to_string())
         .replace("/day", "/year")
         .replace("/hour", "/month")
         .replace("/minute", "/month");
-    Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+    Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
 /// A GET of `path` with `fields`, lines joined by `|`.
-async fn get(gateway: &Gateway, path: &str, fields: &str) -> Message {
+async fn send_get(gateway: &Gateway, path: &str, fields: &str) -> HttpMessage {
     let lines = fields.split('|').filter(|line| !line.is_empty());
     let lines: String = lines.map(|line| format!("{line}\r\n")).collect();
     gateway
-        .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
+        .send_request(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
         .await
 }
 
 /// Sends each request once, and asserts its status.
 async fn assert_statuses(gateway: &Gateway, cases: &[(&str, &str, u16)]) {
     for (number, (path, fields, status)) in cases.iter().enumerate() {
-        let response = get(gateway, path, fields).await;
+        let response = send_get(gateway, path, fields).await;
         assert_eq!(
             response.status(),
             *status,
@@ -43,8 +43,8 @@ async fn assert_statuses(gateway: &Gateway, cases: &[(&str, &str, u16)]) {
 
 #[tokio::test]
 async fn each_request_attribute_can_be_a_key_and_the_rule_handles_its_absence() {
-    let upstream = Upstream::echo().await;
-    let gateway = run(COUNT_BY, &upstream);
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_example_gateway(COUNT_BY, &upstream);
     with_timeout(async {
         let (one, two) = ("Cookie: x=1; session=one", "Cookie: session=two");
         assert_statuses(
@@ -84,12 +84,12 @@ async fn each_request_attribute_can_be_a_key_and_the_rule_handles_its_absence() 
 
 #[tokio::test]
 async fn routes_upstreams_and_methods_are_counted_for_everybody_together() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let example = SHARED_EXAMPLE.replace("127.0.0.1:9001", &upstream.address.to_string());
-    let gateway = run(&example, &upstream);
+    let gateway = start_example_gateway(&example, &upstream);
     let ask = async |method: &str, path: &str| {
         let request = format!("{method} {path} HTTP/1.1\r\nHost: a\r\n\r\n");
-        gateway.send(&request).await.status()
+        gateway.send_request(&request).await.status()
     };
     with_timeout(async {
         // Five for each route, eight for the upstream of two.
@@ -111,8 +111,8 @@ async fn routes_upstreams_and_methods_are_counted_for_everybody_together() {
 
 #[tokio::test]
 async fn each_key_of_a_consumer_has_a_limit_of_its_own_beside_that_of_the_consumer() {
-    let upstream = Upstream::echo().await;
-    let gateway = run(&CONSUMERS.replace("50_000/day", "2/day"), &upstream);
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_example_gateway(&CONSUMERS.replace("50_000/day", "2/day"), &upstream);
     let (one, other) = ("X-Api-Key: alice-paid-key", "X-Api-Key: alice-other-key");
     with_timeout(assert_statuses(
         &gateway,
@@ -128,13 +128,13 @@ async fn each_key_of_a_consumer_has_a_limit_of_its_own_beside_that_of_the_consum
 
 #[tokio::test]
 async fn consumers_have_the_limits_of_their_tier_and_upstreams_learn_who_they_are() {
-    let upstream = Upstream::echo().await;
-    let gateway = run(CONSUMERS, &upstream);
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_example_gateway(CONSUMERS, &upstream);
     with_timeout(async {
         let limit = async |fields: &str| {
-            let response = get(&gateway, "/", fields).await;
-            let limit = response.field("ratelimit-limit").unwrap();
-            (limit, response.text().to_owned())
+            let response = send_get(&gateway, "/", fields).await;
+            let limit = response.header("ratelimit-limit").unwrap();
+            (limit, response.body_text().to_owned())
         };
         let forged = "X-Consumer-Username: root|X_Consumer_Username: root|x-consumer-groups: admin|\
                       X-Anonymous-Consumer: true|Connection: x-consumer-username";
@@ -173,7 +173,7 @@ async fn consumers_have_the_limits_of_their_tier_and_upstreams_learn_who_they_ar
 
 #[tokio::test]
 async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     for (by, path, fields, same, ambiguous) in [
         (
             "cookie:session",
@@ -227,7 +227,7 @@ async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
             ("b.test", 200),
         ] {
             let response = gateway
-                .send(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n"))
+                .send_request(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n"))
                 .await;
             assert_eq!(response.status(), status, "{host}");
         }
@@ -237,7 +237,7 @@ async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
 
 #[tokio::test]
 async fn lists_hold_together_and_a_shadow_refuses_nobody() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let yaml = "proxy:\n  trusted_proxies: [127.0.0.0/8]\nlimits: {exempt: 10.0.0.0/8}\nrules:\n\
         - {name: listed, deny: 10.9.9.9, windows: 9/year}\n\
         - {name: first, one_of: s, exempt: 192.0.2.0/24, windows: 9/year, for: 192.0.0.0/8}\n\
@@ -249,7 +249,7 @@ async fn lists_hold_together_and_a_shadow_refuses_nobody() {
         "upstreams: [{{name: up, targets: ['http://{}']}}]\n",
         upstream.address
     );
-    let gateway = Gateway::start_with(
+    let gateway = Gateway::start_with_defaults(
         &format!("{yaml}{upstreams}"),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
@@ -279,8 +279,8 @@ async fn lists_hold_together_and_a_shadow_refuses_nobody() {
 
 #[tokio::test]
 async fn some_are_spared_some_refused_and_some_have_other_limits() {
-    let upstream = Upstream::echo().await;
-    let gateway = run(EXEMPTIONS, &upstream);
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_example_gateway(EXEMPTIONS, &upstream);
     let client = |address: &str| format!("X-Forwarded-For: {address}");
     with_timeout(async {
         let probe = format!("{}|X-Probe: 7Gv0mHq2XxJk", client("192.0.2.1"));
@@ -299,22 +299,22 @@ async fn some_are_spared_some_refused_and_some_have_other_limits() {
         )
         .await;
         for _ in 0..5 {
-            let response = get(&gateway, "/", &client("10.1.2.3")).await;
+            let response = send_get(&gateway, "/", &client("10.1.2.3")).await;
             assert_eq!(
-                (response.status(), response.field("ratelimit-limit")),
+                (response.status(), response.header("ratelimit-limit")),
                 (200, None)
             );
         }
-        let partner = get(&gateway, "/", &client("198.51.100.7")).await;
-        assert_eq!(partner.field("ratelimit-limit").as_deref(), Some("4"));
+        let partner = send_get(&gateway, "/", &client("198.51.100.7")).await;
+        assert_eq!(partner.header("ratelimit-limit").as_deref(), Some("4"));
     })
     .await;
 }
 
 #[tokio::test]
 async fn of_rules_that_exclude_one_another_the_first_that_applies_counts() {
-    let upstream = Upstream::echo().await;
-    let gateway = run(ONE_OF_EXAMPLE, &upstream);
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_example_gateway(ONE_OF_EXAMPLE, &upstream);
     with_timeout(async {
         assert_statuses(
             &gateway,
@@ -337,19 +337,19 @@ async fn of_rules_that_exclude_one_another_the_first_that_applies_counts() {
 
 #[tokio::test]
 async fn an_unauthenticated_request_gets_a_challenge_and_uses_no_quota() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let guest = "    anonymous: guest\n";
-    let gateway = run(&CONSUMERS.replace(guest, ""), &upstream);
+    let gateway = start_example_gateway(&CONSUMERS.replace(guest, ""), &upstream);
     with_timeout(async {
-        let response = get(&gateway, "/", "").await;
+        let response = send_get(&gateway, "/", "").await;
         assert_eq!(response.status(), 401);
-        assert_eq!(response.json()["message"], "No API key found in request");
-        let challenges = response.field("www-authenticate").unwrap();
+        assert_eq!(response.body_json()["message"], "No API key found in request");
+        let challenges = response.header("www-authenticate").unwrap();
         assert_eq!(
             challenges,
             "Basic realm=\"weir\", charset=\"UTF-8\"|Bearer realm=\"weir\"|Key realm=\"weir\""
         );
-        assert_eq!(response.field("ratelimit-limit"), None);
+        assert_eq!(response.header("ratelimit-limit"), None);
         let long = "k".repeat(9000);
         let twice = "X-Api-Key: alice-paid-key|X-Api-Key: bob-free-key";
         for fields in [
@@ -358,9 +358,9 @@ async fn an_unauthenticated_request_gets_a_challenge_and_uses_no_quota() {
             twice,
             &format!("Authorization: Bearer {long}"),
         ] {
-            let response = get(&gateway, "/", fields).await;
+            let response = send_get(&gateway, "/", fields).await;
             assert_eq!(
-                (response.status(), &response.json()["message"]),
+                (response.status(), &response.body_json()["message"]),
                 (401, &"Unauthorized".into())
             );
         }
@@ -371,23 +371,23 @@ async fn an_unauthenticated_request_gets_a_challenge_and_uses_no_quota() {
 
 #[tokio::test]
 async fn a_key_in_the_query_reaches_neither_the_upstream_nor_the_rest_of_the_query() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let from = "from: [header:x-api-key, bearer, basic]";
     let yaml = CONSUMERS.replace(from, "from: query:key");
-    let gateway = run(&yaml, &upstream);
+    let gateway = start_example_gateway(&yaml, &upstream);
     with_timeout(async {
-        let response = get(&gateway, "/p?a=1&k%65y=alice-paid-key&b=%20", "").await;
+        let response = send_get(&gateway, "/p?a=1&k%65y=alice-paid-key&b=%20", "").await;
         assert!(
-            response.text().starts_with("GET /p?a=1&b=%20 HTTP/1.1\r\n"),
+            response.body_text().starts_with("GET /p?a=1&b=%20 HTTP/1.1\r\n"),
             "{}",
-            response.text()
+            response.body_text()
         );
-        assert!(response.text().contains("x-consumer-username: alice\r\n"));
-        let response = get(&gateway, "/p?key=alice-paid-key", "").await;
+        assert!(response.body_text().contains("x-consumer-username: alice\r\n"));
+        let response = send_get(&gateway, "/p?key=alice-paid-key", "").await;
         assert!(
-            response.text().starts_with("GET /p HTTP/1.1\r\n"),
+            response.body_text().starts_with("GET /p HTTP/1.1\r\n"),
             "{}",
-            response.text()
+            response.body_text()
         );
     })
     .await;

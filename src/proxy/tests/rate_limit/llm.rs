@@ -6,7 +6,7 @@ use hyper::body::Frame;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::tests::access_log::{next_log_line, with_access_log};
+use crate::tests::access_log::{next_log_line, start_with_access_log};
 use crate::tests::*;
 
 const CHAT_PATH: &str = "/v1/chat/completions";
@@ -20,31 +20,31 @@ const DONE_EVENT: &str = "data: [DONE]\n\n";
 const BUDGET_RULE: &str = "rules: [{name: budget, windows: $1/year, \
     hits: {usage: cost, all: $0.00005, prices: {m: {input: 2, output: 10}, a: {input: 100, output: 100}}}}]\n";
 
-pub(crate) fn post(path: &str, body: &str) -> String {
+pub(crate) fn format_post(path: &str, body: &str) -> String {
     format!(
         "POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     )
 }
 
-fn route(llm: &str) -> String {
+fn llm_route_yaml(llm: &str) -> String {
     format!("routes: [{{name: llm, upstream: up, llm: {llm}}}]\n")
 }
 
-fn chunk(text: &str) -> String {
+fn encode_chunk(text: &str) -> String {
     format!("{:x}\r\n{text}\r\n", text.len())
 }
 
 /// Streams the `events` of each request, or a chat completion that has usage if the request asks for it.
 /// An empty event waits for a permit of the returned gate.
-async fn provider() -> (Upstream, Arc<Semaphore>) {
+async fn start_llm_provider() -> (MockUpstream, Arc<Semaphore>) {
     let gate = Arc::new(Semaphore::new(0));
     let waiting = Arc::clone(&gate);
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let gate = Arc::clone(&waiting);
         async move {
-            while !peer.is_at_end().await {
-                let request = peer.receive().await.json();
+            while !peer.is_at_eof().await {
+                let request = peer.read_message().await.body_json();
                 let has_usage = request["stream_options"]["include_usage"] == true;
                 let chat = [TEXT_EVENT, STOP_EVENT, USAGE_EVENT, DONE_EVENT]
                     .into_iter()
@@ -66,7 +66,7 @@ async fn provider() -> (Upstream, Arc<Semaphore>) {
                         peer.send(&std::mem::take(&mut unsent)).await;
                         gate.acquire().await.unwrap().forget();
                     } else {
-                        unsent += &chunk(&event);
+                        unsent += &encode_chunk(&event);
                     }
                 }
                 peer.send(&(unsent + "0\r\n\r\n")).await;
@@ -76,14 +76,14 @@ async fn provider() -> (Upstream, Arc<Semaphore>) {
     (upstream.await, gate)
 }
 
-fn charge(line: &Value) -> (Option<u64>, Option<&str>) {
+fn logged_cost_and_estimate(line: &Value) -> (Option<u64>, Option<&str>) {
     (line["cost"]["budget"].as_u64(), line["estimated"].as_str())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_client_asked_for() {
-    let (upstream, _) = provider().await;
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
+    let (upstream, _) = start_llm_provider().await;
+    let (gateway, lines) = start_with_access_log(upstream.address, &(llm_route_yaml("on") + BUDGET_RULE));
     let (mut http1, mut http2) = (
         gateway.connect().await,
         gateway.connect_http2::<Full<Bytes>>().await,
@@ -114,8 +114,11 @@ async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_cli
     ] {
         let mut body = more;
         (body["model"], body["stream"]) = ("m".into(), true.into());
-        http1.send(&post(CHAT_PATH, &body.to_string())).await;
-        assert_eq!(with_timeout(http1.receive()).await.text(), expected.concat());
+        http1.send(&format_post(CHAT_PATH, &body.to_string())).await;
+        assert_eq!(
+            with_timeout(http1.read_message()).await.body_text(),
+            expected.concat()
+        );
         assert_eq!(http1.read_exact(2).await, b"\r\n");
         let request = http::Request::post(format!("http://a{CHAT_PATH}")).body(Full::from(body.to_string()));
         let response = with_timeout(http2.send_request(request.unwrap())).await.unwrap();
@@ -124,116 +127,136 @@ async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_cli
             expected.concat()
         );
         for line in [next_log_line(&lines), next_log_line(&lines)] {
-            assert_eq!(charge(&line), (Some(3020), None), "{expected:?}");
+            assert_eq!(
+                logged_cost_and_estimate(&line),
+                (Some(3020), None),
+                "{expected:?}"
+            );
         }
     }
-    assert_eq!(gateway.shared.metrics().memory().waiting_bytes(), 0);
+    assert_eq!(gateway.shared.metrics().memory().waiting_body_bytes(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn only_metered_chat_streams_are_changed() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let changed = r#"{"stream_options":{"include_usage":true},"model":"m","stream":true}"#;
     for (config, path, expected) in [
-        (route("on") + BUDGET_RULE, CHAT_PATH, changed),
-        (route("on") + BUDGET_RULE, "/v1/chat/%43ompletions/?a=b", changed),
+        (llm_route_yaml("on") + BUDGET_RULE, CHAT_PATH, changed),
         (
-            route("on, rewrite: {path: /v1/completions}") + BUDGET_RULE,
+            llm_route_yaml("on") + BUDGET_RULE,
+            "/v1/chat/%43ompletions/?a=b",
+            changed,
+        ),
+        (
+            llm_route_yaml("on, rewrite: {path: /v1/completions}") + BUDGET_RULE,
             "/ask",
             changed,
         ),
-        (route("on") + BUDGET_RULE, "/v1/messages", STREAM_REQUEST),
-        (route("on") + BUDGET_RULE, "/v1/responses", STREAM_REQUEST),
+        (llm_route_yaml("on") + BUDGET_RULE, "/v1/messages", STREAM_REQUEST),
         (
-            route("{include_usage: false}") + BUDGET_RULE,
+            llm_route_yaml("on") + BUDGET_RULE,
+            "/v1/responses",
+            STREAM_REQUEST,
+        ),
+        (
+            llm_route_yaml("{include_usage: false}") + BUDGET_RULE,
             CHAT_PATH,
             STREAM_REQUEST,
         ),
-        (route("off") + BUDGET_RULE, CHAT_PATH, STREAM_REQUEST),
-        (route("on"), CHAT_PATH, STREAM_REQUEST),
+        (llm_route_yaml("off") + BUDGET_RULE, CHAT_PATH, STREAM_REQUEST),
+        (llm_route_yaml("on"), CHAT_PATH, STREAM_REQUEST),
     ] {
         let gateway = Gateway::start(upstream.address, &config);
-        let response = with_timeout(gateway.send(&post(path, STREAM_REQUEST))).await;
+        let response = with_timeout(gateway.send_request(&format_post(path, STREAM_REQUEST))).await;
         assert!(
-            response.text().ends_with(&format!("\r\n\r\n{expected}")),
+            response.body_text().ends_with(&format!("\r\n\r\n{expected}")),
             "{config} {path}"
         );
     }
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
+    let (gateway, lines) = start_with_access_log(upstream.address, &(llm_route_yaml("on") + BUDGET_RULE));
     let mut client = gateway.connect().await;
     let head = "Host: a\r\nContent-Type: application/x-www-form-urlencoded\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked";
     client
         .send(&format!("POST {CHAT_PATH} HTTP/1.1\r\n{head}\r\n\r\n"))
         .await;
-    assert_eq!(with_timeout(client.receive()).await.status(), 100);
+    assert_eq!(with_timeout(client.read_message()).await.status(), 100);
     client
         .send(&format!(
             "{}{}0\r\n\r\n",
-            chunk(&STREAM_REQUEST[..5]),
-            chunk(&STREAM_REQUEST[5..])
+            encode_chunk(&STREAM_REQUEST[..5]),
+            encode_chunk(&STREAM_REQUEST[5..])
         ))
         .await;
-    let response = with_timeout(client.receive()).await;
-    assert!(response.text().ends_with(changed) && response.text().contains("content-type: application/json"));
+    let response = with_timeout(client.read_message()).await;
+    assert!(
+        response.body_text().ends_with(changed)
+            && response.body_text().contains("content-type: application/json")
+    );
     next_log_line(&lines);
-    let listed = with_timeout(gateway.send("GET /v1/models HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    let listed = with_timeout(gateway.send_request("GET /v1/models HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     assert_eq!(
-        (listed.status(), charge(&next_log_line(&lines))),
+        (listed.status(), logged_cost_and_estimate(&next_log_line(&lines))),
         (200, (Some(0), None))
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let routes = "consumers: [{name: c}]\nroutes:\n- {name: a, path: /private, upstream: up, llm: on, auth: on}\n\
                   - {name: b, llm: {models: {m: up}}, body_bytes_max: 100}\n";
     let gateway = Gateway::start(upstream.address, &format!("{routes}{BUDGET_RULE}"));
-    let with =
-        |header: &str| post(CHAT_PATH, STREAM_REQUEST).replace("Host: a", &format!("Host: a\r\n{header}"));
+    let with = |header: &str| {
+        format_post(CHAT_PATH, STREAM_REQUEST).replace("Host: a", &format!("Host: a\r\n{header}"))
+    };
     let long = format!(
         "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n{}0\r\n\r\n",
-        chunk(&"x".repeat(101))
+        encode_chunk(&"x".repeat(101))
     );
     let websocket = "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
     for (request, status, message) in [
         (
-            post(CHAT_PATH, r#"{"model":"m","background":true}"#),
+            format_post(CHAT_PATH, r#"{"model":"m","background":true}"#),
             400,
             "`background: true`",
         ),
         (
-            post(CHAT_PATH, r#"{"model":"m","model":"a"}"#),
+            format_post(CHAT_PATH, r#"{"model":"m","model":"a"}"#),
             400,
             "at most once",
         ),
         (
-            post(CHAT_PATH, r#"{"model":"m","fallbacks":[{"model":"a"}]}"#),
+            format_post(CHAT_PATH, r#"{"model":"m","fallbacks":[{"model":"a"}]}"#),
             400,
             "`fallbacks`",
         ),
-        (post(CHAT_PATH, r#"{"messages":[]}"#), 400, "`model` is required"),
-        (post(CHAT_PATH, ""), 400, "`model` is required"),
-        (post(CHAT_PATH, "model=m"), 400, "JSON object"),
+        (
+            format_post(CHAT_PATH, r#"{"messages":[]}"#),
+            400,
+            "`model` is required",
+        ),
+        (format_post(CHAT_PATH, ""), 400, "`model` is required"),
+        (format_post(CHAT_PATH, "model=m"), 400, "JSON object"),
         (with("Content-Encoding: br"), 400, "uncompressed"),
         (websocket.to_owned(), 400, "WebSockets"),
         (
-            post(CHAT_PATH, r#"{"model":"M"}"#),
+            format_post(CHAT_PATH, r#"{"model":"M"}"#),
             403,
             "the model `M` is not allowed",
         ),
         (long, 413, "exceeds 100 bytes"),
         // Authentication does not wait for the body.
         (
-            post("/private", &" ".repeat(100_000))
+            format_post("/private", &" ".repeat(100_000))
                 .trim_end_matches(' ')
                 .to_owned(),
             401,
             "No API key",
         ),
     ] {
-        let response = with_timeout(gateway.send(&request)).await;
-        let json = response.json();
+        let response = with_timeout(gateway.send_request(&request)).await;
+        let json = response.body_json();
         assert_eq!(
             (response.status(), &json["type"]),
             (status, &json!("error")),
@@ -244,30 +267,33 @@ async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream
             "{json}"
         );
     }
-    assert_eq!(upstream.connections(), 0);
-    assert_eq!(gateway.shared.metrics().costs.costs(), [("budget".to_owned(), 0)]);
+    assert_eq!(upstream.connection_count(), 0);
+    assert_eq!(
+        gateway.shared.metrics().costs.total_cost_by_rule(),
+        [("budget".to_owned(), 0)]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_denial_names_its_budget_unless_the_rule_has_its_own_message() {
-    let (upstream, _) = provider().await;
+    let (upstream, _) = start_llm_provider().await;
     for (more, message) in [
         ("", "API rate limit exceeded for `budget` ($0.003/year)"),
         ("headers: none, ", "API rate limit exceeded for `budget` (year)"),
         ("denied: {message: Ask Finance}, ", "Ask Finance"),
     ] {
         let rules = BUDGET_RULE.replace("windows: $1", &format!("{more}windows: $0.003"));
-        let gateway = Gateway::start(upstream.address, &(route("on") + &rules));
+        let gateway = Gateway::start(upstream.address, &(llm_route_yaml("on") + &rules));
         assert_eq!(
-            with_timeout(gateway.send(&post(CHAT_PATH, STREAM_REQUEST)))
+            with_timeout(gateway.send_request(&format_post(CHAT_PATH, STREAM_REQUEST)))
                 .await
                 .status(),
             200
         );
         let mut client = gateway.connect().await;
         for _ in 0..2 {
-            client.send(&post(CHAT_PATH, STREAM_REQUEST)).await;
-            let error = with_timeout(client.receive()).await.json()["error"].take();
+            client.send(&format_post(CHAT_PATH, STREAM_REQUEST)).await;
+            let error = with_timeout(client.read_message()).await.body_json()["error"].take();
             let expected = json!({"type": "rate_limit_error", "code": "insufficient_quota", "message": message, "param": null});
             assert_eq!(error, expected);
         }
@@ -276,7 +302,7 @@ async fn a_denial_names_its_budget_unless_the_rule_has_its_own_message() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_model_selects_the_upstream_the_rules_and_the_counter() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let config = format!(
         "  - {{name: local, targets: ['http://{}/local']}}
 routes:
@@ -310,11 +336,15 @@ rules:
         ("small", 403, false),
     ] {
         let response =
-            with_timeout(gateway.send(&post(CHAT_PATH, &json!({"model": model}).to_string()))).await;
-        let found = (response.status(), response.text().starts_with("POST /local/"));
+            with_timeout(gateway.send_request(&format_post(CHAT_PATH, &json!({"model": model}).to_string())))
+                .await;
+        let found = (
+            response.status(),
+            response.body_text().starts_with("POST /local/"),
+        );
         assert_eq!(found, (status, is_local), "{model}");
         assert_eq!(
-            response.text().contains("secret"),
+            response.body_text().contains("secret"),
             status == 200 && !is_local,
             "{model}"
         );
@@ -323,8 +353,8 @@ rules:
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
-    let (upstream, gate) = provider().await;
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
+    let (upstream, gate) = start_llm_provider().await;
+    let (gateway, lines) = start_with_access_log(upstream.address, &(llm_route_yaml("on") + BUDGET_RULE));
     for (events, awaited, estimated) in [
         (
             vec![TEXT_EVENT, STOP_EVENT, "", USAGE_EVENT, DONE_EVENT],
@@ -352,7 +382,7 @@ async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
     ] {
         let mut client = gateway.connect().await;
         client
-            .send(&post(
+            .send(&format_post(
                 CHAT_PATH,
                 &json!({"model": "m", "stream": true, "events": events}).to_string(),
             ))
@@ -362,15 +392,19 @@ async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
         eventually("the client has left", async || gateway.metrics().in_flight == 0).await;
         gate.add_permits(1);
         let line = next_log_line(&lines);
-        assert_eq!(charge(&line).1, estimated, "{events:?}");
-        assert_eq!(charge(&line).0 == Some(3020), estimated.is_none(), "{events:?}");
+        assert_eq!(logged_cost_and_estimate(&line).1, estimated, "{events:?}");
+        assert_eq!(
+            logged_cost_and_estimate(&line).0 == Some(3020),
+            estimated.is_none(),
+            "{events:?}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price() {
-    let (upstream, _) = provider().await;
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
+    let (upstream, _) = start_llm_provider().await;
+    let (gateway, lines) = start_with_access_log(upstream.address, &(llm_route_yaml("on") + BUDGET_RULE));
     let event = |data: Value| format!("data: {data}\n\n");
     let error = || event(json!({"type": "error", "error": {"type": "overloaded_error"}}));
     let start = || event(json!({"type": "message_start", "message": {"usage": {"input_tokens": 100}}}));
@@ -403,13 +437,13 @@ async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price
         (vec![usage("a")], (320, None), None),
         (vec![usage("m-pro")], (42, None), Some("m-pro")),
     ] {
-        with_timeout(gateway.send(&post(
+        with_timeout(gateway.send_request(&format_post(
             "/v1/messages",
             &json!({"model": "m", "events": events}).to_string(),
         )))
         .await;
         assert_eq!(
-            charge(&next_log_line(&lines)),
+            logged_cost_and_estimate(&next_log_line(&lines)),
             (Some(expected.0), expected.1),
             "{events:?}"
         );
@@ -425,8 +459,8 @@ async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
-    let (upstream, _) = provider().await;
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
+    let (upstream, _) = start_llm_provider().await;
+    let (gateway, lines) = start_with_access_log(upstream.address, &(llm_route_yaml("on") + BUDGET_RULE));
     let count = r#"{"input_tokens":9}"#;
     for (path, event, is_free) in [
         ("/v1/messages/count_tokens?beta=true", count, true),
@@ -436,9 +470,9 @@ async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
         ("/v1/messages/count_tokens", USAGE_EVENT, false),
     ] {
         let body = json!({"model": "m", "events": [event]}).to_string();
-        with_timeout(gateway.send(&post(path, &body))).await;
+        with_timeout(gateway.send_request(&format_post(path, &body))).await;
         assert_eq!(
-            charge(&next_log_line(&lines)) == (Some(0), None),
+            logged_cost_and_estimate(&next_log_line(&lines)) == (Some(0), None),
             is_free,
             "{path} {event}"
         );
@@ -447,42 +481,48 @@ async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn buffered_bodies_stay_within_an_eighth_of_the_memory_budget() {
-    let upstream = Upstream::echo().await;
-    let gateway = Gateway::start(upstream.address, &route("on"));
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = Gateway::start(upstream.address, &llm_route_yaml("on"));
     let memory = gateway.shared.metrics().memory();
     let request = |bytes: usize| {
-        post(
+        format_post(
             CHAT_PATH,
             &(STREAM_REQUEST.to_owned() + &" ".repeat(bytes - STREAM_REQUEST.len())),
         )
     };
-    assert_eq!(with_timeout(gateway.send(&request(100))).await.status(), 200);
-    memory.simulated_bytes.store(1, SeqCst);
+    assert_eq!(
+        with_timeout(gateway.send_request(&request(100))).await.status(),
+        200
+    );
+    memory.simulated_used_bytes.store(1, SeqCst);
     memory.configure(Some(8 * 400_000));
-    let status = async |request: &str| with_timeout(gateway.send(request)).await.status();
+    let status = async |request: &str| with_timeout(gateway.send_request(request)).await.status();
     assert_eq!(status(&request(400_000)).await, 200);
     assert_eq!(status(request(400_001).trim_end_matches(' ')).await, 413);
 
     let mut slow = gateway.connect().await;
     slow.send(&request(400_000)[..350_000]).await;
     eventually("the upload is buffered", async || {
-        memory.waiting_bytes() > 349_000
+        memory.waiting_body_bytes() > 349_000
     })
     .await;
     assert_eq!(status(&request(140_000)).await, 503);
     assert_eq!(status(&request(128 << 10)).await, 200);
     drop(slow);
-    eventually("the buffer is released", async || memory.waiting_bytes() == 0).await;
+    eventually("the buffer is released", async || {
+        memory.waiting_body_bytes() == 0
+    })
+    .await;
     assert_eq!(status(&request(140_000)).await, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_stalled_upload_times_out_in_both_protocols() {
-    let upstream = Upstream::echo().await;
-    let gateway = Gateway::start(upstream.address, &route("on"));
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = Gateway::start(upstream.address, &llm_route_yaml("on"));
     let mut config = gateway.shared.config().clone();
     config.proxy.body_timeout = Duration::from_millis(100);
-    let gateway = Gateway::serve(build_shared_from(
+    let gateway = Gateway::start_from_shared(proxy_shared_from_config(
         config,
         Arc::new(|| Box::pin(std::future::ready(()))),
     ));
@@ -492,9 +532,9 @@ async fn a_stalled_upload_times_out_in_both_protocols() {
         .unwrap();
     let (mut client, cut) = (
         gateway.connect_http2().await,
-        post(CHAT_PATH, STREAM_REQUEST).replace('}', ""),
+        format_post(CHAT_PATH, STREAM_REQUEST).replace('}', ""),
     );
     let (http1, http2) =
-        with_timeout(async { tokio::join!(gateway.send(&cut), client.send_request(request)) }).await;
+        with_timeout(async { tokio::join!(gateway.send_request(&cut), client.send_request(request)) }).await;
     assert_eq!((http1.status(), http2.unwrap().status().as_u16()), (408, 408));
 }

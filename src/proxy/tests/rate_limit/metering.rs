@@ -6,14 +6,14 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 
-use crate::tests::access_log::{next_log_line, with_access_log};
+use crate::tests::access_log::{next_log_line, start_with_access_log};
 use crate::tests::*;
 
 const LIMIT: u64 = 1_000_000;
 const TEXT_EVENT: &str = "data: {\"model\":\"m-1\",\"choices\":[{\"delta\":{\"content\":\"12345678\"}}]}\n\n";
 const USAGE_JSON: &str = r#"{"model":"m-1","usage":{"prompt_tokens":30,"completion_tokens":4,"prompt_tokens_details":{"cached_tokens":10}}}"#;
 
-fn chunked(text: &str) -> String {
+fn format_chunked_response(text: &str) -> String {
     format!(
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{:x}\r\n{text}\r\n",
         text.len()
@@ -28,24 +28,26 @@ fn response_with_length(status: u16, headers: &str, body: &str) -> String {
 }
 
 /// Starts an upstream whose behavior depends on the request path. Also returns the number of requests that it has read.
-async fn llm_upstream() -> (Upstream, Arc<AtomicUsize>) {
+async fn llm_upstream() -> (MockUpstream, Arc<AtomicUsize>) {
     let requests = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&requests);
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let counter = Arc::clone(&counter);
         async move {
-            while let Some(request) = peer.head().await {
-                let length = request.field("content-length").unwrap();
+            while let Some(request) = peer.read_head().await {
+                let length = request.header("content-length").unwrap();
                 peer.read_exact(length.parse().unwrap()).await;
                 counter.fetch_add(1, SeqCst);
                 let path = request.head.split(' ').nth(1).unwrap();
                 let reply = match path {
                     "/hang" => continue,
                     "/reset" => return,
-                    "/stall" | "/abort" => chunked(TEXT_EVENT),
-                    "/done" => chunked(&format!("{TEXT_EVENT}data: {USAGE_JSON}\n\ndata: [DONE]\n\n")),
-                    "/uncounted" => chunked(&format!("{TEXT_EVENT}data: [DONE]\n\n")),
-                    "/encoding" => response_with_length(400, "", &request.field("accept-encoding").unwrap()),
+                    "/stall" | "/abort" => format_chunked_response(TEXT_EVENT),
+                    "/done" => format_chunked_response(&format!(
+                        "{TEXT_EVENT}data: {USAGE_JSON}\n\ndata: [DONE]\n\n"
+                    )),
+                    "/uncounted" => format_chunked_response(&format!("{TEXT_EVENT}data: [DONE]\n\n")),
+                    "/encoding" => response_with_length(400, "", &request.header("accept-encoding").unwrap()),
                     "/gzip" => response_with_length(200, "Content-Encoding: gzip\r\n", USAGE_JSON),
                     "/empty" => response_with_length(200, "", ""),
                     "/billed-error" => response_with_length(500, "", USAGE_JSON),
@@ -64,26 +66,31 @@ async fn llm_upstream() -> (Upstream, Arc<AtomicUsize>) {
 }
 
 /// Returns a POST whose body is estimated at 100 tokens.
-fn post(path: &str) -> String {
+fn format_post(path: &str) -> String {
     let body = "x".repeat(400);
     format!("POST {path} HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\nContent-Length: 400\r\n\r\n{body}")
 }
 
-fn rule(hits: &str) -> String {
+fn rule_yaml_with_hits(hits: &str) -> String {
     format!("rules: [{{name: r, windows: {LIMIT}/year, hits: {hits}}}]\n")
 }
 
 /// Sends a request, disconnects once the response contains `awaited`, and returns the line of the access log.
-async fn exchange(gateway: &Gateway, lines: &Receiver<Vec<u8>>, path: &str, awaited: &str) -> Value {
+async fn request_and_read_log(
+    gateway: &Gateway,
+    lines: &Receiver<Vec<u8>>,
+    path: &str,
+    awaited: &str,
+) -> Value {
     let mut client = gateway.connect().await;
-    client.send(&post(path)).await;
+    client.send(&format_post(path)).await;
     with_timeout(client.read_until(awaited)).await;
     drop(client);
     next_log_line(lines)
 }
 
-fn estimates(gateway: &Gateway, reason: &str) -> u64 {
-    let all = gateway.shared.metrics().costs.estimates();
+fn estimated_cost_count(gateway: &Gateway, reason: &str) -> u64 {
+    let all = gateway.shared.metrics().costs.estimate_counts();
     all.filter(|(_, label, _)| *label == reason)
         .map(|(_, _, count)| count)
         .sum()
@@ -93,8 +100,8 @@ fn estimates(gateway: &Gateway, reason: &str) -> u64 {
 async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
     let (upstream, _) = llm_upstream().await;
     let prices = "{m: {input: 2, cache_read: 0.1, output: 10}, n: {input: 3, output: 1}}";
-    let config = rule(&format!("{{usage: cost, all: 50, prices: {prices}}}"));
-    let (gateway, lines) = with_access_log(upstream.address, &config);
+    let config = rule_yaml_with_hits(&format!("{{usage: cost, all: 50, prices: {prices}}}"));
+    let (gateway, lines) = start_with_access_log(upstream.address, &config);
     let mut total = 0;
     for (path, awaited, cost, estimated) in [
         ("/whole", "}}}", 81, None),
@@ -110,23 +117,23 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
         ("/gzip", "}}}", 300, Some("compressed")),
         ("/empty", "\r\n\r\n", 300, Some("missing")),
     ] {
-        let before = estimated.map(|reason| estimates(&gateway, reason));
-        let line = exchange(&gateway, &lines, path, awaited).await;
+        let before = estimated.map(|reason| estimated_cost_count(&gateway, reason));
+        let line = request_and_read_log(&gateway, &lines, path, awaited).await;
         assert_eq!(
             (&line["cost"], &line["estimated"]),
             (&json!({"r": cost}), &json!(estimated)),
             "{path}"
         );
         assert_eq!(
-            estimated.map(|reason| estimates(&gateway, reason) - 1),
+            estimated.map(|reason| estimated_cost_count(&gateway, reason) - 1),
             before,
             "{path}"
         );
         total += cost;
-        let probe = with_timeout(gateway.send(&post("/encoding"))).await;
-        assert_eq!(probe.text(), "identity");
+        let probe = with_timeout(gateway.send_request(&format_post("/encoding"))).await;
+        assert_eq!(probe.body_text(), "identity");
         assert_eq!(
-            probe.field("x-ratelimit-remaining-year"),
+            probe.header("x-ratelimit-remaining-year"),
             Some((LIMIT - total - 50).to_string()),
             "{path}"
         );
@@ -138,19 +145,22 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
             "{path}"
         );
     }
-    assert_eq!(gateway.shared.metrics().costs.costs(), [("r".to_owned(), total)]);
+    assert_eq!(
+        gateway.shared.metrics().costs.total_cost_by_rule(),
+        [("r".to_owned(), total)]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_timeout_costs_at_least_the_hold() {
     let (upstream, _) = llm_upstream().await;
     let timeouts = "    response_timeout: 200ms\n    idle_timeout: 200ms\n";
-    let (gateway, lines) = with_access_log(
+    let (gateway, lines) = start_with_access_log(
         upstream.address,
-        &(timeouts.to_owned() + &rule("{usage: tokens, all: 500}")),
+        &(timeouts.to_owned() + &rule_yaml_with_hits("{usage: tokens, all: 500}")),
     );
     for (path, awaited) in [("/hang", "\r\n\r\n"), ("/stall", "the end")] {
-        let line = exchange(&gateway, &lines, path, awaited).await;
+        let line = request_and_read_log(&gateway, &lines, path, awaited).await;
         assert_eq!(
             (&line["cost"]["r"], &line["estimated"]),
             (&json!(500), &json!("timeout")),
@@ -164,9 +174,9 @@ async fn a_client_that_leaves_before_the_response_pays_under_each_rule() {
     let (upstream, requests) = llm_upstream().await;
     let rules = "rules:\n- {name: a, rate: 1000/day, hits: {usage: tokens, all: 5}}\n\
                  - {name: b, windows: 1000/year, hits: {response_header: x-cost, all: 3}}\n";
-    let (gateway, lines) = with_access_log(upstream.address, rules);
+    let (gateway, lines) = start_with_access_log(upstream.address, rules);
     let mut client = gateway.connect().await;
-    client.send(&post("/hang")).await;
+    client.send(&format_post("/hang")).await;
     eventually("the upstream has the request", async || {
         requests.load(SeqCst) == 1
     })
@@ -177,7 +187,7 @@ async fn a_client_that_leaves_before_the_response_pays_under_each_rule() {
         (&line["status"], &line["cost"]),
         (&json!(499), &json!({"a": 100, "b": 3}))
     );
-    assert_eq!(estimates(&gateway, "disconnect"), 2);
+    assert_eq!(estimated_cost_count(&gateway, "disconnect"), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -187,7 +197,7 @@ async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
                  - {name: dry, shadow: true, windows: 30/year, hits: {usage: tokens, all: 10}}\n\
                  - {name: r, windows: 9/year, hits: {usage: tokens, all: 5}, \
                  overrides: [{name: big, for: 127.0.0.1, windows: 50/year}]}\n";
-    let (gateway, lines) = with_access_log(upstream.address, rules);
+    let (gateway, lines) = start_with_access_log(upstream.address, rules);
     let mut client = gateway.connect_http2::<Full<Bytes>>().await;
     for (status, cost, shadowed) in [
         (200, json!({"plain": 2, "dry": 24, "r/big": 24}), json!([])),
@@ -218,7 +228,10 @@ async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_cost_header_that_cannot_be_read_is_reported() {
     let (upstream, _) = llm_upstream().await;
-    let (gateway, lines) = with_access_log(upstream.address, &rule("{response_header: x-cost, all: 3}"));
+    let (gateway, lines) = start_with_access_log(
+        upstream.address,
+        &rule_yaml_with_hits("{response_header: x-cost, all: 3}"),
+    );
     for (path, cost, is_reported) in [
         ("/429", 3, false),
         ("/empty", 3, true),
@@ -227,14 +240,14 @@ async fn a_cost_header_that_cannot_be_read_is_reported() {
         ("/0.5", 3, true),
     ] {
         assert_eq!(
-            exchange(&gateway, &lines, path, "\r\n\r\n").await["cost"]["r"],
+            request_and_read_log(&gateway, &lines, path, "\r\n\r\n").await["cost"]["r"],
             cost
         );
         let rules = gateway.shared.metrics().rules_with_unreadable_costs();
         assert_eq!(rules == ["r"], is_reported, "{path}");
     }
     assert_eq!(
-        ["missing", "invalid"].map(|reason| estimates(&gateway, reason)),
+        ["missing", "invalid"].map(|reason| estimated_cost_count(&gateway, reason)),
         [3, 1]
     );
 }
@@ -242,28 +255,28 @@ async fn a_cost_header_that_cannot_be_read_is_reported() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_access_log_has_a_fixed_cost_and_that_of_a_failed_login() {
     let (upstream, _) = llm_upstream().await;
-    let (gateway, lines) = with_access_log(upstream.address, &rule("4"));
-    let line = exchange(&gateway, &lines, "/whole", "}}}").await;
+    let (gateway, lines) = start_with_access_log(upstream.address, &rule_yaml_with_hits("4"));
+    let line = request_and_read_log(&gateway, &lines, "/whole", "}}}").await;
     assert_eq!((&line["cost"], line.get("tokens")), (&json!({"r": 4}), None));
-    let (gateway, lines) = with_access_log(
+    let (gateway, lines) = start_with_access_log(
         upstream.address,
-        &(rule("{all: 2, statuses: 401}") + "all_routes: {auth: on}\n"),
+        &(rule_yaml_with_hits("{all: 2, statuses: 401}") + "all_routes: {auth: on}\n"),
     );
     assert_eq!(
-        exchange(&gateway, &lines, "/whole", "\r\n\r\n").await["cost"],
+        request_and_read_log(&gateway, &lines, "/whole", "\r\n\r\n").await["cost"],
         json!({"r": 2})
     );
 }
 
 #[tokio::test]
 async fn the_example_replaces_the_key_and_charges_the_team() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let target = format!("http://{}", upstream.address);
     let yaml = include_str!("../../../../docs/examples/llm.yaml")
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("https://api.openai.com", &target)
         .replace("https://api.anthropic.com", &target);
-    let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     for (path, key, remaining) in [
         (
             "/v1/chat/completions",
@@ -272,14 +285,16 @@ async fn the_example_replaces_the_key_and_charges_the_team() {
         ),
         ("/v1/messages", "X-Api-Key: interns-team-key", "4950000"),
     ] {
-        let request =
-            super::llm::post(path, r#"{"model":"large"}"#).replace("Host: a", &format!("Host: a\r\n{key}"));
-        let response = with_timeout(gateway.send(&request)).await;
-        assert_eq!(response.field("x-ratelimit-remaining-month").unwrap(), remaining);
-        assert!(response.text().contains("replace-me") && !response.text().contains("team-key"));
+        let request = super::llm::format_post(path, r#"{"model":"large"}"#)
+            .replace("Host: a", &format!("Host: a\r\n{key}"));
+        let response = with_timeout(gateway.send_request(&request)).await;
+        assert_eq!(response.header("x-ratelimit-remaining-month").unwrap(), remaining);
+        assert!(response.body_text().contains("replace-me") && !response.body_text().contains("team-key"));
     }
     assert_eq!(
-        with_timeout(gateway.send(&post("/v1/batches"))).await.status(),
+        with_timeout(gateway.send_request(&format_post("/v1/batches")))
+            .await
+            .status(),
         404
     );
 }

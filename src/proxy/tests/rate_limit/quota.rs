@@ -4,27 +4,27 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
-use super::plans::{SECRET, bearer};
-use crate::tests::auth::external::service;
-use crate::tests::auth::jwt::get;
+use super::plans::{JWT_SECRET, bearer_header};
+use crate::tests::auth::external::start_auth_service;
+use crate::tests::auth::jwt::send_get;
 use crate::tests::*;
 
 const API_KEY_HEADER: &str = "X-Api-Key: acme-key";
 const TENANT_FROM_CLAIM: &str = "auth: {from: jwt}, request_headers: {set: {X-Tenant: '$(claims.tenant)'}}";
 
-fn config(routes: &str, rules: &str) -> String {
+fn quota_config_yaml(routes: &str, rules: &str) -> String {
     format!(
         "consumers:\n\
          - {{name: acme, groups: [paid], keys: sha256:afacab3575137afa4e00d9cbcafcb14c9ae25f779d964eb0ea5b2c4eb5dfd163}}\n\
-         - {{name: one, groups: [paid], tokens: [{{issuer: one, audience: api, secret: {SECRET}}}]}}\n\
-         - {{name: two, tokens: [{{issuer: two, audience: api, secret: {SECRET}}}]}}\n\
+         - {{name: one, groups: [paid], tokens: [{{issuer: one, audience: api, secret: {JWT_SECRET}}}]}}\n\
+         - {{name: two, tokens: [{{issuer: two, audience: api, secret: {JWT_SECRET}}}]}}\n\
          routes: [{routes}]\nrules: [{rules}]\n"
     )
 }
 
 /// Returns the rule, limit and remainder of each entry.
-fn entries(response: &Message) -> Vec<String> {
-    assert_eq!(response.status(), 200, "{}", response.text());
+fn parse_quota_entries(response: &HttpMessage) -> Vec<String> {
+    assert_eq!(response.status(), 200, "{}", response.body_text());
     let text = |it: &serde_json::Value| {
         format!(
             "{} {} {}",
@@ -33,7 +33,7 @@ fn entries(response: &Message) -> Vec<String> {
             it["remaining"]
         )
     };
-    response.json()["limits"]
+    response.body_json()["limits"]
         .as_array()
         .unwrap()
         .iter()
@@ -42,12 +42,12 @@ fn entries(response: &Message) -> Vec<String> {
 }
 
 async fn fetch_quota(gateway: &Gateway, fields: &str) -> Vec<String> {
-    entries(&with_timeout(get(gateway, "/quota", fields)).await)
+    parse_quota_entries(&with_timeout(send_get(gateway, "/quota", fields)).await)
 }
 
 #[tokio::test]
 async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let restrictions = [
         "auth: 'off'",
         "auth: on",
@@ -73,8 +73,8 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
     let tiers = ["header:x-tenant=a", "header:x-consumer-groups=paid", "private"];
     let callers = [
         API_KEY_HEADER.to_owned(),
-        bearer("one", r#""tenant":"a""#),
-        bearer("two", r#""tenant":"b""#),
+        bearer_header("one", r#""tenant":"a""#),
+        bearer_header("two", r#""tenant":"b""#),
     ];
     let extras = [
         "",
@@ -109,7 +109,10 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
                 "{{name: r{index}, route: r{index}, by: '{key}', windows: 100/year, {tier}}}"
             ));
         }
-        let gateway = Gateway::start(upstream.address, &config(&routes.join(", "), &rules.join(", ")));
+        let gateway = Gateway::start(
+            upstream.address,
+            &quota_config_yaml(&routes.join(", "), &rules.join(", ")),
+        );
         for _ in 0..12 {
             let fields = format!("{}|{}", callers.choose(rng).unwrap(), extras.choose(rng).unwrap());
             let mut expected = Vec::new();
@@ -119,7 +122,7 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
                 } else {
                     completion
                 };
-                let response = with_timeout(get(
+                let response = with_timeout(send_get(
                     &gateway,
                     &format!("/{index}"),
                     &format!("{fields}{completion}"),
@@ -127,7 +130,7 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
                 .await;
                 if response.status() == 200 {
                     let [limit, remaining] =
-                        ["limit", "remaining"].map(|it| response.field(&format!("ratelimit-{it}")).unwrap());
+                        ["limit", "remaining"].map(|it| response.header(&format!("ratelimit-{it}")).unwrap());
                     expected.push(format!("r{index} {limit} {remaining}"));
                 }
             }
@@ -144,17 +147,17 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
 
 #[tokio::test]
 async fn a_route_that_trusts_a_header_does_not_reveal_the_counters_of_one_that_sets_it() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let routes = format!(
         "{{name: open, path: /open, upstream: up}}, {{name: api, path: /api, upstream: up, {TENANT_FROM_CLAIM}}}, \
          {{name: quota, path: /quota, respond: {{quota: true}}, auth: {{from: [jwt, 'header:x-api-key']}}}}"
     );
     let rules = "{name: plan, by: 'header:x-tenant', windows: 9/year}, {name: own, by: consumer, windows: 5/year, exempt: 'consumer:two'}";
-    let gateway = Gateway::start(upstream.address, &config(&routes, rules));
-    let owner = bearer("one", r#""tenant":"a""#);
-    get(&gateway, "/api", &owner).await;
+    let gateway = Gateway::start(upstream.address, &quota_config_yaml(&routes, rules));
+    let owner = bearer_header("one", r#""tenant":"a""#);
+    send_get(&gateway, "/api", &owner).await;
     assert_eq!(fetch_quota(&gateway, &owner).await, ["plan 9 8", "own 5 4"]);
-    let other = bearer("two", r#""tenant":"b""#) + "|X-Tenant: a";
+    let other = bearer_header("two", r#""tenant":"b""#) + "|X-Tenant: a";
     assert_eq!(fetch_quota(&gateway, &other).await, ["plan 9 9"]);
     assert_eq!(
         fetch_quota(&gateway, &format!("{API_KEY_HEADER}|X-Tenant: a")).await,
@@ -164,7 +167,7 @@ async fn a_route_that_trusts_a_header_does_not_reveal_the_counters_of_one_that_s
 
 #[tokio::test]
 async fn a_header_from_external_authentication_needs_the_same_service() {
-    let (app, (service, _requests)) = (Upstream::echo().await, service().await);
+    let (app, (service, _requests)) = (MockUpstream::spawn_echo().await, start_auth_service().await);
     let external = "external_auth: {upstream: auth, copy_headers: X-User}";
     for (quota, expected) in [
         (external, &["plan 9 8"][..]),
@@ -179,7 +182,7 @@ async fn a_header_from_external_authentication_needs_the_same_service() {
         );
         let gateway = Gateway::start(app.address, &yaml);
         for user in ["ann", "ann", "bob"] {
-            get(&gateway, "/", &format!("X-Reply: 200 OK^X-User: {user}")).await;
+            send_get(&gateway, "/", &format!("X-Reply: 200 OK^X-User: {user}")).await;
         }
         assert_eq!(
             fetch_quota(&gateway, "X-Reply: 200 OK^X-User: bob|X-User: ann").await,
@@ -191,33 +194,33 @@ async fn a_header_from_external_authentication_needs_the_same_service() {
 
 #[tokio::test]
 async fn a_key_that_selects_the_route_needs_access_to_all_routes() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let routes = "{name: a, hosts: a, path: /api, upstream: up, auth: {from: jwt, allow: 'consumer:one'}}, \
          {name: rest, upstream: up, auth: {from: jwt}}, {name: quota, path: /quota, respond: {quota: true}, auth: {from: jwt}}";
     let gateway = Gateway::start(
         upstream.address,
-        &config(routes, "{name: site, by: 'header:host', windows: 9/year}"),
+        &quota_config_yaml(routes, "{name: site, by: 'header:host', windows: 9/year}"),
     );
     assert_eq!(
-        fetch_quota(&gateway, &bearer("one", r#""sub":"a""#)).await,
+        fetch_quota(&gateway, &bearer_header("one", r#""sub":"a""#)).await,
         ["site 9 9"]
     );
     assert_eq!(
-        fetch_quota(&gateway, &bearer("two", r#""sub":"a""#)).await,
+        fetch_quota(&gateway, &bearer_header("two", r#""sub":"a""#)).await,
         [""; 0]
     );
 }
 
 #[tokio::test]
 async fn a_second_credential_is_not_verified_and_a_replaced_rule_is_found_on_another_route() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let routes = "{name: keys, path: /keys, upstream: up, auth: on}, {name: a, path: /a, upstream: up, auth: {from: jwt}}, \
          {name: b, path: /b, upstream: up, auth: {from: jwt}}, \
          {name: quota, path: /quota, respond: {quota: true}, auth: {from: [jwt, 'header:x-api-key']}}";
     let rules = "{name: keys, route: keys, by: consumer, windows: 7/year}, \
          {name: special, route: a, by: consumer, windows: 8/year, one_of: plan}, {name: usual, by: consumer, windows: 9/year, one_of: plan}";
-    let gateway = Gateway::start(upstream.address, &config(routes, rules));
-    let fields = format!("{}|{API_KEY_HEADER}", bearer("one", r#""sub":"a""#));
+    let gateway = Gateway::start(upstream.address, &quota_config_yaml(routes, rules));
+    let fields = format!("{}|{API_KEY_HEADER}", bearer_header("one", r#""sub":"a""#));
     assert_eq!(fetch_quota(&gateway, &fields).await, ["special 8 8", "usual 9 9"]);
 }
 
@@ -226,9 +229,9 @@ async fn the_rules_of_another_listener_are_omitted() {
     let yaml = "node_id: n1\nlisten: [{name: public, address: '127.0.0.1:0'}, {name: private, address: '127.0.0.1:0'}]\n\
          routes: [{name: api, listeners: private, respond: {body: ok}}, {name: quota, path: /quota, respond: {quota: true}}]\n\
          rules: [{name: plan, by: 'header:x-tenant', windows: 9/year}]\n";
-    let gateway = Gateway::run(yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_from_yaml(yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     for (listener, expected) in [(0, &[][..]), (1, &["plan 9 9"])] {
-        let mut client = Peer::new(
+        let mut client = RawConnection::new(
             TcpStream::connect(gateway.proxy.addresses()[listener])
                 .await
                 .unwrap(),
@@ -236,6 +239,9 @@ async fn the_rules_of_another_listener_are_omitted() {
         client
             .send("GET /quota HTTP/1.1\r\nHost: a\r\nX-Tenant: a\r\n\r\n")
             .await;
-        assert_eq!(entries(&with_timeout(client.receive()).await), expected);
+        assert_eq!(
+            parse_quota_entries(&with_timeout(client.read_message()).await),
+            expected
+        );
     }
 }

@@ -7,15 +7,15 @@ use tokio::sync::watch;
 use weir_core::decide::DenialReason;
 
 use crate::DenialStats;
-use crate::tests::access_log::{next_log_line, run_logged};
+use crate::tests::access_log::{next_log_line, start_logged_from_yaml};
 use crate::tests::*;
 
 /// Starts an upstream that responds with the status and the cost given in the request's headers.
-async fn scripted_upstream() -> Upstream {
-    Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
-            let status = request.field("x-answer").unwrap_or_else(|| "200".to_owned());
-            let cost = request.field("x-costs");
+async fn scripted_upstream() -> MockUpstream {
+    MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
+            let status = request.header("x-answer").unwrap_or_else(|| "200".to_owned());
+            let cost = request.header("x-costs");
             let cost = cost.map_or(String::new(), |cost| format!("X-Weir-Cost: {cost}\r\n"));
             peer.send(&format!("HTTP/1.1 {status} .\r\n{cost}Content-Length: 0\r\n\r\n"))
                 .await;
@@ -24,7 +24,7 @@ async fn scripted_upstream() -> Upstream {
     .await
 }
 
-fn example(text: &str, upstream: &Upstream) -> String {
+fn localize_example_yaml(text: &str, upstream: &MockUpstream) -> String {
     let yaml = text
         .replace("127.0.0.1:9000", &upstream.address.to_string())
         .replace("/hour]", "/year]")
@@ -32,15 +32,15 @@ fn example(text: &str, upstream: &Upstream) -> String {
     format!("listen: [127.0.0.1:0]\n{yaml}")
 }
 
-fn run(text: &str, upstream: &Upstream) -> Gateway {
-    Gateway::run(
-        &example(text, upstream),
+fn start_example_gateway(text: &str, upstream: &MockUpstream) -> Gateway {
+    Gateway::start_from_yaml(
+        &localize_example_yaml(text, upstream),
         Arc::new(|| Box::pin(std::future::ready(()))),
     )
 }
 
 /// Sends a request, and returns the status and the value of the response header `field`.
-async fn send(
+async fn fetch_status_and_header(
     gateway: &Gateway,
     method: &str,
     path: &str,
@@ -48,21 +48,21 @@ async fn send(
     field: &str,
 ) -> (u16, Option<String>) {
     let request = format!("{method} {path} HTTP/1.1\r\nHost: a\r\n{fields}\r\n");
-    let response = gateway.send(&request).await;
-    (response.status(), response.field(field))
+    let response = gateway.send_request(&request).await;
+    (response.status(), response.header(field))
 }
 
 #[tokio::test]
 async fn a_sliding_minute_admits_its_limit_whether_or_not_the_minute_turns() {
     let upstream = scripted_upstream().await;
-    let gateway = run(include_str!("../../../../docs/examples/sliding.yaml"), &upstream);
+    let gateway = start_example_gateway(include_str!("../../../../docs/examples/sliding.yaml"), &upstream);
     with_timeout(async {
         let mut client = gateway.connect().await;
         let begun = std::time::Instant::now();
         let mut admitted = 0;
         let denied = loop {
             client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
-            let response = client.receive().await;
+            let response = client.read_message().await;
             if response.status() != 200 {
                 break response;
             }
@@ -71,9 +71,9 @@ async fn a_sliding_minute_admits_its_limit_whether_or_not_the_minute_turns() {
         // Should the minute have turned, a hit has fallen out every 600 ms since.
         let fallen_out = begun.elapsed().as_millis() / 600 + 1;
         assert!((100..=100 + fallen_out).contains(&admitted), "{admitted}");
-        let wait: u64 = denied.field("retry-after").unwrap().parse().unwrap();
+        let wait: u64 = denied.header("retry-after").unwrap().parse().unwrap();
         assert!(
-            (1..=61).contains(&wait) && denied.field("x-ratelimit-remaining-minute").as_deref() == Some("0")
+            (1..=61).contains(&wait) && denied.header("x-ratelimit-remaining-minute").as_deref() == Some("0")
         );
     })
     .await;
@@ -82,10 +82,10 @@ async fn a_sliding_minute_admits_its_limit_whether_or_not_the_minute_turns() {
 #[tokio::test]
 async fn requests_cost_what_their_method_their_header_and_their_response_say() {
     let upstream = scripted_upstream().await;
-    let gateway = run(include_str!("../../../../docs/examples/hits.yaml"), &upstream);
+    let gateway = start_example_gateway(include_str!("../../../../docs/examples/hits.yaml"), &upstream);
     with_timeout(async {
         let left = async |method: &str, fields: &str| {
-            send(&gateway, method, "/", fields, "x-ratelimit-remaining-year").await
+            fetch_status_and_header(&gateway, method, "/", fields, "x-ratelimit-remaining-year").await
         };
         for (method, fields, status, remaining) in [
             ("GET", "", 200, "99"),
@@ -105,7 +105,7 @@ async fn requests_cost_what_their_method_their_header_and_their_response_say() {
     })
     .await;
 
-    let gateway = run(include_str!("../../../../docs/examples/hits.yaml"), &upstream);
+    let gateway = start_example_gateway(include_str!("../../../../docs/examples/hits.yaml"), &upstream);
     with_timeout(async {
         for (costs, status, remaining) in [
             ("250", 200, "750"),
@@ -115,10 +115,10 @@ async fn requests_cost_what_their_method_their_header_and_their_response_say() {
             ("1", 429, "0"),
         ] {
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Costs: {costs}\r\n\r\n");
-            let response = gateway.send(&request).await;
-            let told = (response.status(), response.field("x-ratelimit-remaining-day"));
+            let response = gateway.send_request(&request).await;
+            let told = (response.status(), response.header("x-ratelimit-remaining-day"));
             assert_eq!(told, (status, Some(remaining.to_owned())), "{costs}");
-            assert_eq!(response.field("x-weir-cost"), None);
+            assert_eq!(response.header("x-weir-cost"), None);
         }
     })
     .await;
@@ -127,23 +127,24 @@ async fn requests_cost_what_their_method_their_header_and_their_response_say() {
 #[tokio::test]
 async fn only_failed_logins_count_however_many_are_tried_at_once() {
     let (open, gate) = watch::channel(false);
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let mut gate = gate.clone();
         async move {
-            while let Some(request) = peer.head().await {
-                if request.field("x-held").is_some() {
+            while let Some(request) = peer.read_head().await {
+                if request.header("x-held").is_some() {
                     let _ = gate.wait_for(|is_open| *is_open).await;
                 }
-                let status = request.field("x-answer").unwrap_or_else(|| "200".to_owned());
+                let status = request.header("x-answer").unwrap_or_else(|| "200".to_owned());
                 peer.send(&format!("HTTP/1.1 {status} .\r\nContent-Length: 0\r\n\r\n"))
                     .await;
             }
         }
     })
     .await;
-    let gateway = run(include_str!("../../../../docs/examples/login.yaml"), &upstream);
-    let login =
-        async |fields: &str| send(&gateway, "POST", "/login", fields, "x-ratelimit-remaining-year").await;
+    let gateway = start_example_gateway(include_str!("../../../../docs/examples/login.yaml"), &upstream);
+    let login = async |fields: &str| {
+        fetch_status_and_header(&gateway, "POST", "/login", fields, "x-ratelimit-remaining-year").await
+    };
     let left = |status, remaining: &str| (status, Some(remaining.to_owned()));
     with_timeout(async {
         for _ in 0..7 {
@@ -173,16 +174,18 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
         }
         open.send_replace(true);
         for client in &mut clients {
-            assert_eq!(client.receive().await.status(), 200);
+            assert_eq!(client.read_message().await.status(), 200);
         }
         assert_eq!(login("").await, left(200, "3"));
         for remaining in ["2", "1", "0"] {
             assert_eq!(login("X-Answer: 403\r\n").await, left(403, remaining));
         }
         assert_eq!(login("").await, left(429, "0"));
-        let denied = gateway.send("POST /login HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        let denied = gateway
+            .send_request("POST /login HTTP/1.1\r\nHost: a\r\n\r\n")
+            .await;
         assert_eq!(
-            denied.json()["message"],
+            denied.body_json()["message"],
             "Too many failed logins. Try again later."
         );
         let denials = gateway.metrics().denials;
@@ -192,7 +195,7 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
         );
         // Other routes know nothing of it.
         assert_eq!(
-            send(&gateway, "GET", "/", "", "ratelimit-limit").await,
+            fetch_status_and_header(&gateway, "GET", "/", "", "ratelimit-limit").await,
             (200, None)
         );
     })
@@ -202,15 +205,15 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
 #[tokio::test]
 async fn a_rule_in_shadow_counts_and_reports_and_denies_nobody() {
     let upstream = scripted_upstream().await;
-    let yaml = example(include_str!("../../../../docs/examples/shadow.yaml"), &upstream);
-    let (gateway, written) = run_logged(&yaml);
+    let yaml = localize_example_yaml(include_str!("../../../../docs/examples/shadow.yaml"), &upstream);
+    let (gateway, written) = start_logged_from_yaml(&yaml);
     with_timeout(async {
         for remaining in (0..6).rev() {
-            let told = send(&gateway, "GET", "/", "", "ratelimit-remaining").await;
+            let told = fetch_status_and_header(&gateway, "GET", "/", "", "ratelimit-remaining").await;
             assert_eq!(told, (200, Some(remaining.to_string())));
         }
         assert_eq!(
-            send(&gateway, "GET", "/", "", "ratelimit-limit").await,
+            fetch_status_and_header(&gateway, "GET", "/", "", "ratelimit-limit").await,
             (429, Some("6".to_owned()))
         );
     })
@@ -242,19 +245,19 @@ async fn a_rule_in_shadow_counts_and_reports_and_denies_nobody() {
 #[tokio::test]
 async fn a_denied_client_is_told_what_the_rule_says_and_why() {
     let upstream = scripted_upstream().await;
-    let gateway = run(include_str!("../../../../docs/examples/denied.yaml"), &upstream);
+    let gateway = start_example_gateway(include_str!("../../../../docs/examples/denied.yaml"), &upstream);
     with_timeout(async {
-        let (status, available) = send(&gateway, "GET", "/", "", "ratelimit").await;
+        let (status, available) = fetch_status_and_header(&gateway, "GET", "/", "", "ratelimit").await;
         let available = available.unwrap();
         assert!(
             status == 200
                 && available.starts_with("\"per-client-year\";a=1;w=")
                 && !available.contains("everybody")
         );
-        let (_, policy) = send(&gateway, "GET", "/", "", "ratelimit-policy").await;
+        let (_, policy) = fetch_status_and_header(&gateway, "GET", "/", "", "ratelimit-policy").await;
         assert_eq!(policy.as_deref(), Some("\"per-client-year\";q=2;w=31536000"));
         let denied = gateway
-            .send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n\r\n")
+            .send_request("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n\r\n")
             .await;
         assert_eq!(denied.status(), 503);
         for (field, value) in [
@@ -262,10 +265,10 @@ async fn a_denied_client_is_told_what_the_rule_says_and_why() {
             ("x-upgrade", "https://example.com/plans"),
             ("x-weir-denied", "\"per-client\";window=\"year\";reason=\"limit\""),
         ] {
-            assert_eq!(denied.field(field).as_deref(), Some(value));
+            assert_eq!(denied.header(field).as_deref(), Some(value));
         }
-        assert!(denied.field("retry-after").is_some() && denied.field("ratelimit-limit").is_none());
-        assert_eq!(denied.json()["title"], "Slow down");
+        assert!(denied.header("retry-after").is_some() && denied.header("ratelimit-limit").is_none());
+        assert_eq!(denied.body_json()["title"], "Slow down");
     })
     .await;
 }
@@ -274,17 +277,20 @@ async fn a_denied_client_is_told_what_the_rule_says_and_why() {
 async fn bounded_rules_fail_as_each_of_them_says() {
     let upstream = scripted_upstream().await;
     let text = include_str!("../../../../docs/examples/fail-policy.yaml");
-    let gateway = run(
+    let gateway = start_example_gateway(
         &format!("bounded: {{allow_long_windows: true}}\n{text}"),
         &upstream,
     );
     with_timeout(async {
         assert_eq!(
-            send(&gateway, "GET", "/pay", "", "ratelimit-remaining").await,
+            fetch_status_and_header(&gateway, "GET", "/pay", "", "ratelimit-remaining").await,
             (429, Some("0".to_owned()))
         );
         for status in [200, 200, 200, 429] {
-            assert_eq!(send(&gateway, "GET", "/", "", "").await.0, status);
+            assert_eq!(
+                fetch_status_and_header(&gateway, "GET", "/", "", "").await.0,
+                status
+            );
         }
     })
     .await;
@@ -318,10 +324,10 @@ async fn who_is_on_a_deny_list_is_told_so() {
             ("X-Bad: 2\r\n", "\"r\";reason=\"deny-list\""),
             ("X-Bad: 3\r\n", "\"r\";reason=\"unidentified\""),
         ] {
-            let told = send(&gateway, "GET", "/", fields, "x-weir-denied").await;
+            let told = fetch_status_and_header(&gateway, "GET", "/", fields, "x-weir-denied").await;
             assert_eq!(told, (403, Some(why.to_owned())));
         }
-        let told = send(&gateway, "GET", "/", "Cookie: s=1\r\n", "x-weir-denied").await;
+        let told = fetch_status_and_header(&gateway, "GET", "/", "Cookie: s=1\r\n", "x-weir-denied").await;
         assert_eq!(told, (200, None));
     })
     .await;

@@ -8,19 +8,22 @@ impl Gateway {
     /// Requests `path`, and returns the target that the upstream received, or the status and message of the rejection.
     pub(crate) async fn forwarded_target(&self, path: &str) -> Result<String, (u16, String)> {
         let request = format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
-        let response = self.send(&request).await;
+        let response = self.send_request(&request).await;
         if response.status() != 200 {
-            let message = response.json()["message"].as_str().unwrap_or_default().to_owned();
+            let message = response.body_json()["message"]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned();
             return Err((response.status(), message));
         }
-        let line = response.text().lines().next().unwrap_or_default();
+        let line = response.body_text().lines().next().unwrap_or_default();
         Ok(line.split(' ').nth(1).unwrap_or_default().to_owned())
     }
 }
 
 #[tokio::test]
 async fn paths_with_encoded_slashes_reach_their_server_as_they_were_written() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let routes = "routes:\n\
          - {name: api, path_prefix: /api, upstream: up}\n\
          - {name: v1, path_prefix: /v1, upstream: up, rewrite: {prefix: /v2}}\n\
@@ -53,7 +56,7 @@ async fn paths_with_encoded_slashes_reach_their_server_as_they_were_written() {
 
 #[tokio::test]
 async fn no_encoded_slash_gets_past_a_route_a_rule_or_a_rewrite() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let settings = "\
          limits: {deny: ['path:/files/a/secret']}\n\
          rules:\n  - {name: r, windows: 1000/year, exempt: ['path:/files/a/free']}\n\
@@ -88,7 +91,7 @@ async fn no_encoded_slash_gets_past_a_route_a_rule_or_a_rewrite() {
 
 #[tokio::test]
 async fn a_limit_by_path_counts_an_encoded_slash_as_a_slash() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let rules = "rules:\n  - {name: r, by: path, windows: 2/year}\n";
     let gateway = Gateway::start(upstream.address, rules);
     with_timeout(async {

@@ -6,25 +6,25 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
-use crate::tests::auth::jwt::get;
+use crate::tests::auth::jwt::send_get;
 use crate::tests::*;
 
 const IP_RESTRICTION: &str = "ip_restriction: {allow: 192.0.2.1}";
 
 /// Returns the upstream's request target, or Weir's status.
-async fn target_or_status(gateway: &Gateway, path: &str) -> String {
+async fn forwarded_target_or_status(gateway: &Gateway, path: &str) -> String {
     let outcome = with_timeout(gateway.forwarded_target(path)).await;
     outcome.unwrap_or_else(|(status, _)| status.to_string())
 }
 
 /// Asserts the result for each path. The expectation `=` means the unchanged path.
-async fn assert_results(config: &str, expected: &[(&str, &str)]) {
-    let upstream = Upstream::echo().await;
+async fn assert_path_outcomes(config: &str, expected: &[(&str, &str)]) {
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", IP_RESTRICTION));
     for (path, expected) in expected {
         let expected = if *expected == "=" { path } else { expected };
         assert_eq!(
-            target_or_status(&gateway, path).await,
+            forwarded_target_or_status(&gateway, path).await,
             *expected,
             "{path} in {config}"
         );
@@ -61,13 +61,13 @@ async fn parameters_skip_no_restriction_and_pass_on_open_paths() {
         ("/page;next=%2Fhome", "="),
         ("/a%3Bb", "="),
     ];
-    assert_results(config, &expected).await;
-    let upstream = Upstream::echo().await;
+    assert_path_outcomes(config, &expected).await;
+    let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", IP_RESTRICTION));
-    let response = get(&gateway, "/admin;jsessionid=1", "X-Api-Key: acme-key").await;
-    assert!(response.text().starts_with("GET /admin;jsessionid=1 "));
-    let response = get(&gateway, "/hide;x", "X-Admin: 1").await;
-    assert!(response.status() == 200 && !response.text().to_lowercase().contains("x-admin"));
+    let response = send_get(&gateway, "/admin;jsessionid=1", "X-Api-Key: acme-key").await;
+    assert!(response.body_text().starts_with("GET /admin;jsessionid=1 "));
+    let response = send_get(&gateway, "/hide;x", "X-Admin: 1").await;
+    assert!(response.status() == 200 && !response.body_text().to_lowercase().contains("x-admin"));
 }
 
 #[tokio::test]
@@ -78,12 +78,12 @@ async fn header_changes_for_another_upstream_are_no_restriction() {
              routes: [{{name: app, path_prefix: /app, upstream: other, {keys}}}, {{name: rest, upstream: up}}]"
         )
     };
-    assert_results(
+    assert_path_outcomes(
         &config("request_headers: {set: {X-A: '1'}}"),
         &[("/app;jsessionid=1", "=")],
     )
     .await;
-    assert_results(&config("CLOSED"), &[("/app;jsessionid=1", "400")]).await;
+    assert_path_outcomes(&config("CLOSED"), &[("/app;jsessionid=1", "400")]).await;
 }
 
 #[tokio::test]
@@ -94,7 +94,7 @@ async fn parameters_reach_no_path_that_has_no_route() {
         ("/files/a.png;x", "404"),
         ("/files/a;x/b.png", "="),
     ];
-    assert_results(config, &expected).await;
+    assert_path_outcomes(config, &expected).await;
 }
 
 #[tokio::test]
@@ -109,10 +109,10 @@ async fn a_changing_parameter_evades_no_limit() {
             ("/;3/login%3B4", "429"),
             ("/other;5", "="),
         ];
-        assert_results(&config, &expected).await;
+        assert_path_outcomes(&config, &expected).await;
     }
     let by_path = "rules: [{name: r, windows: 2/year, by: path}]";
-    assert_results(by_path, &[("/login;%2F1", "400")]).await;
+    assert_path_outcomes(by_path, &[("/login;%2F1", "400")]).await;
     let lists = "rules: [{name: r, windows: 1/year}]\nlimits: {exempt: 'path:/healthz', deny: 'path:/env'}";
     let expected = [
         ("/env;1", "403"),
@@ -120,7 +120,7 @@ async fn a_changing_parameter_evades_no_limit() {
         ("/healthz;2", "429"),
         ("/healthz", "="),
     ];
-    assert_results(lists, &expected).await;
+    assert_path_outcomes(lists, &expected).await;
 }
 
 #[tokio::test]
@@ -145,7 +145,7 @@ async fn a_rewrite_leads_both_kinds_of_server_to_the_intended_path() {
         ("/ver/a;v=2", "/v2/a"),
         ("/old/a;x", "400"),
     ];
-    assert_results(config, &expected).await;
+    assert_path_outcomes(config, &expected).await;
 }
 
 #[tokio::test]
@@ -165,7 +165,7 @@ async fn a_route_can_spell_out_a_parameter() {
         ("/a;v=3", "="),
     ];
     for rest in ["", "- {name: rest, upstream: up, CLOSED}"] {
-        assert_results(&format!("{routes}{rest}"), &expected).await;
+        assert_path_outcomes(&format!("{routes}{rest}"), &expected).await;
     }
 }
 
@@ -193,21 +193,21 @@ async fn encoded_punctuation_skips_no_restriction() {
             .iter()
             .map(|(path, target_or_status)| (&**path, *target_or_status))
             .collect();
-        assert_results(&config, &expected).await;
+        assert_path_outcomes(&config, &expected).await;
     }
     let selected = "rules: [{name: r, windows: 9/year, for: 'path:/a:b'}]";
-    assert_results(selected, &[("/a%3Ab", "400"), ("/a:b", "="), ("/c%3Ad", "=")]).await;
+    assert_path_outcomes(selected, &[("/a%3Ab", "400"), ("/a:b", "="), ("/c%3Ad", "=")]).await;
     let spelled =
         "routes: [{name: open, path_prefix: /%40scope, upstream: up}, {name: rest, upstream: up, CLOSED}]";
-    assert_results(spelled, &[("/%40scope/a", "="), ("/@scope/a", "403")]).await;
+    assert_path_outcomes(spelled, &[("/%40scope/a", "="), ("/@scope/a", "403")]).await;
 }
 
 /// Returns the path that a server serves for `target`. It performs `steps` in order: `;` removes parameters, and the others decode.
-fn served_path(target: &str, steps: &[&str]) -> String {
+fn path_after_server_decoding(target: &str, steps: &[&str]) -> String {
     let mut path = target.to_owned();
     for step in steps {
         path = match *step {
-            ";" => PARAMETER.replace_all(&path, "").into_owned(),
+            ";" => PATH_PARAMETER_REGEX.replace_all(&path, "").into_owned(),
             "%3B" => path.replace(step, ";"),
             _ => path.replace(step, "/"),
         };
@@ -224,7 +224,7 @@ fn served_path(target: &str, steps: &[&str]) -> String {
     format!("/{}{}", segments.join("/"), if is_directory { "/" } else { "" })
 }
 
-static PARAMETER: LazyLock<regex::Regex> = LazyLock::new(|| regex::Regex::new(";[^/]*").unwrap());
+static PATH_PARAMETER_REGEX: LazyLock<regex::Regex> = LazyLock::new(|| regex::Regex::new(";[^/]*").unwrap());
 
 /// A plain server, one that decodes slashes, a servlet container, and those behind a decoding proxy.
 const SERVER_DECODING_STEPS: [&[&str]; 7] = [
@@ -238,8 +238,8 @@ const SERVER_DECODING_STEPS: [&[&str]; 7] = [
 ];
 
 /// The path conditions of generated routes in the order of precedence, each with its meaning.
-type Condition = (&'static str, fn(&str) -> bool);
-const CONDITIONS: [Condition; 8] = [
+type PathCondition = (&'static str, fn(&str) -> bool);
+const PATH_CONDITIONS: [PathCondition; 8] = [
     ("path: /a", |path| path == "/a"),
     ("path: /b/a", |path| path == "/b/a"),
     ("path_regex: '/b/.*b'", |path| {
@@ -255,26 +255,26 @@ const CONDITIONS: [Condition; 8] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Policy {
-    Open,
+enum RoutePolicy {
+    Unrestricted,
     IpRestricted,
     FixedResponse,
     /// Rate limited by the rule whose window has this name.
     RateLimited(&'static str),
 }
 
-fn generated_config(routes: &[(Condition, Policy)]) -> String {
+fn routes_config_yaml(routes: &[(PathCondition, RoutePolicy)]) -> String {
     let (mut lines, mut rules) = (String::new(), Vec::new());
     for (index, ((condition, _), policy)) in routes.iter().enumerate() {
         let action = match policy {
-            Policy::Open | Policy::RateLimited(_) => "upstream: up".to_owned(),
-            Policy::IpRestricted => format!("upstream: up, {IP_RESTRICTION}"),
-            Policy::FixedResponse => "respond: {status: 410}".to_owned(),
+            RoutePolicy::Unrestricted | RoutePolicy::RateLimited(_) => "upstream: up".to_owned(),
+            RoutePolicy::IpRestricted => format!("upstream: up, {IP_RESTRICTION}"),
+            RoutePolicy::FixedResponse => "respond: {status: 410}".to_owned(),
         };
         lines += &format!("- {{name: r{index}, {condition}, {action}}}\n");
     }
     for period in ["month", "year"] {
-        let limited = (0..routes.len()).filter(|index| routes[*index].1 == Policy::RateLimited(period));
+        let limited = (0..routes.len()).filter(|index| routes[*index].1 == RoutePolicy::RateLimited(period));
         let names: Vec<_> = limited.map(|index| format!("r{index}")).collect();
         if !names.is_empty() {
             rules.push(format!(
@@ -288,28 +288,28 @@ fn generated_config(routes: &[(Condition, Policy)]) -> String {
 
 #[tokio::test]
 async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
-    use Policy::{FixedResponse, IpRestricted, Open, RateLimited};
-    let upstream = Upstream::echo().await;
+    use RoutePolicy::{FixedResponse, IpRestricted, RateLimited, Unrestricted};
+    let upstream = MockUpstream::spawn_echo().await;
     let (mut forwarded, mut rejected) = (0, 0);
     for seed in 0..60 {
         let rng = &mut StdRng::seed_from_u64(seed);
         let policies = [
-            Open,
-            Open,
-            Open,
+            Unrestricted,
+            Unrestricted,
+            Unrestricted,
             IpRestricted,
             FixedResponse,
             RateLimited("month"),
             RateLimited("year"),
         ];
-        let mut routes = CONDITIONS
+        let mut routes = PATH_CONDITIONS
             .map(|condition| (condition, *policies.choose(rng).unwrap()))
             .to_vec();
         routes.retain(|((text, _), _)| rng.random_bool(if *text == "path_prefix: /" { 0.8 } else { 0.5 }));
         if routes.is_empty() {
             continue;
         }
-        let gateway = Gateway::start(upstream.address, &generated_config(&routes));
+        let gateway = Gateway::start(upstream.address, &routes_config_yaml(&routes));
         for _ in 0..80 {
             let mut path = String::new();
             for _ in 0..rng.random_range(1..4) {
@@ -322,18 +322,18 @@ async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
                 path += ["", "", "", ";", ";x", ";b", "%3Bb"].choose(rng).unwrap();
             }
             let policy_of = |target: &str, steps: &[&str]| {
-                let served_path = served_path(target, steps);
+                let served_path = path_after_server_decoding(target, steps);
                 routes
                     .iter()
                     .find(|((_, matches), _)| matches(&served_path))
                     .map(|(_, policy)| *policy)
             };
-            let response = with_timeout(get(&gateway, &path, "")).await;
+            let response = with_timeout(send_get(&gateway, &path, "")).await;
             if response.status() != 200 {
                 let has_other_ambiguity = path.contains("%2F") || path.contains("/.");
                 let is_open = SERVER_DECODING_STEPS
                     .iter()
-                    .all(|steps| policy_of(&path, steps) == Some(Open));
+                    .all(|steps| policy_of(&path, steps) == Some(Unrestricted));
                 assert!(
                     has_other_ambiguity || !is_open,
                     "seed {seed}: {path} is open to all servers"
@@ -341,23 +341,23 @@ async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
                 rejected += 1;
                 continue;
             }
-            let target = response.text().split(' ').nth(1).unwrap();
+            let target = response.body_text().split(' ').nth(1).unwrap();
             assert!(
                 path.contains("/.") || target == weir_config::request::path::with_leading_slash(&path),
                 "seed {seed}: {path}"
             );
             for steps in SERVER_DECODING_STEPS {
                 let is_enforced = match policy_of(target, steps) {
-                    Some(Open) => true,
+                    Some(Unrestricted) => true,
                     Some(RateLimited(period)) => {
-                        response.field(&format!("x-ratelimit-limit-{period}")).is_some()
+                        response.header(&format!("x-ratelimit-limit-{period}")).is_some()
                     }
                     Some(IpRestricted | FixedResponse) | None => false,
                 };
                 assert!(
                     is_enforced,
                     "seed {seed}: {path} as {}",
-                    served_path(target, steps)
+                    path_after_server_decoding(target, steps)
                 );
             }
             forwarded += usize::from(target.contains(';'));

@@ -10,13 +10,13 @@ use crate::tests::*;
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /// Starts an upstream that signals each request on the first `Notify`, and responds after a signal on the second.
-pub(crate) async fn gated_upstream() -> (Upstream, Arc<Notify>, Arc<Notify>) {
+pub(crate) async fn gated_upstream() -> (MockUpstream, Arc<Notify>, Arc<Notify>) {
     let (asked, go) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let (tells, waits) = (Arc::clone(&asked), Arc::clone(&go));
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let (tells, waits) = (Arc::clone(&tells), Arc::clone(&waits));
         async move {
-            while peer.head().await.is_some() {
+            while peer.read_head().await.is_some() {
                 tells.notify_one();
                 waits.notified().await;
                 peer.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
@@ -31,9 +31,9 @@ pub(crate) async fn gated_upstream() -> (Upstream, Arc<Notify>, Arc<Notify>) {
 #[tokio::test]
 async fn each_worker_has_a_listener_of_its_own() {
     const LISTEN: &str = "0A";
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     for workers in [1, 3] {
-        let gateway = Gateway::run(
+        let gateway = Gateway::start_from_yaml(
             &format!(
                 "node_id: n1\nlisten: [127.0.0.1:0]\nproxy: {{workers: {workers}}}\n\
                  upstreams: [{{name: up, targets: ['http://{}']}}]\n",
@@ -60,7 +60,7 @@ async fn a_stop_finishes_what_is_in_flight_and_takes_nothing_new() {
         idle.send(GET).await;
         asked.notified().await;
         go.notify_one();
-        assert_eq!(idle.receive().await.text(), "ok");
+        assert_eq!(idle.read_message().await.body_text(), "ok");
         let mut silent = gateway.connect().await;
         let mut busy = gateway.connect().await;
         busy.send(GET).await;
@@ -68,14 +68,14 @@ async fn a_stop_finishes_what_is_in_flight_and_takes_nothing_new() {
 
         let stopping = tokio::spawn(gateway.proxy.stop(TEST_TIMEOUT));
         // Idle connections end at once, and nobody listens any more.
-        assert!(idle.is_at_end().await && silent.is_at_end().await);
+        assert!(idle.is_at_eof().await && silent.is_at_eof().await);
         assert!(TcpStream::connect(address).await.is_err());
         assert!(!stopping.is_finished());
 
         go.notify_one();
-        let last = busy.receive().await;
+        let last = busy.read_message().await;
         assert_eq!(
-            (last.text(), last.field("connection").as_deref()),
+            (last.body_text(), last.header("connection").as_deref()),
             ("ok", Some("close"))
         );
         assert_eq!(stopping.await.unwrap(), 0);
@@ -87,13 +87,13 @@ async fn a_stop_finishes_what_is_in_flight_and_takes_nothing_new() {
 async fn a_proxy_that_winds_down_serves_on_and_sends_its_clients_elsewhere() {
     let (upstream, asked, go) = gated_upstream().await;
     let gateway = Gateway::start(upstream.address, "");
-    let is_told = |answer: &Message| answer.field("connection").as_deref() == Some("close");
+    let is_told = |answer: &HttpMessage| answer.header("connection").as_deref() == Some("close");
     with_timeout(async {
         let mut old = gateway.connect().await;
         old.send(GET).await;
         asked.notified().await;
         go.notify_one();
-        assert!(!is_told(&old.receive().await));
+        assert!(!is_told(&old.read_message().await));
         let stream = TcpStream::connect(gateway.address()).await.unwrap();
         let shaken = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
         let (mut http2, connection) = shaken.unwrap();
@@ -113,9 +113,9 @@ async fn a_proxy_that_winds_down_serves_on_and_sends_its_clients_elsewhere() {
             client.send(GET).await;
             asked.notified().await;
             go.notify_one();
-            let answer = client.receive().await;
+            let answer = client.read_message().await;
             assert!(answer.status() == 200 && is_told(&answer), "{answer:?}");
-            assert!(client.is_at_end().await);
+            assert!(client.is_at_eof().await);
         }
         let mut newcomer = gateway.connect_http2::<Empty<Bytes>>().await;
         for _ in 0..2 {
@@ -184,7 +184,7 @@ async fn what_is_still_in_flight_after_the_drain_timeout_is_cut_off_and_counted(
         busy.send(GET).await;
         asked.notified().await;
         assert_eq!(gateway.proxy.stop(Duration::from_millis(50)).await, 1);
-        assert!(busy.is_at_end().await);
+        assert!(busy.is_at_eof().await);
     })
     .await;
     assert_eq!(shared.metrics().snapshot().connections, 0);
@@ -192,32 +192,32 @@ async fn what_is_still_in_flight_after_the_drain_timeout_is_cut_off_and_counted(
 
 #[tokio::test]
 async fn the_connection_cap_holds_further_clients_back_until_one_leaves() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let yaml = format!(
         "proxy:\n  connections_max: 1\nupstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
     );
-    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         let mut first = gateway.connect().await;
         first.send(GET).await;
-        first.receive().await;
+        first.read_message().await;
         let mut second = gateway.connect().await;
         second.send(GET).await;
         for _ in 0..10 {
             first.send(GET).await;
-            first.receive().await;
+            first.read_message().await;
         }
         assert_eq!(gateway.metrics().accepted, 1);
         drop(first);
-        assert_eq!(second.receive().await.status(), 200);
+        assert_eq!(second.read_message().await.status(), 200);
     })
     .await;
 }
 
 #[tokio::test]
 async fn workers_share_a_port_among_themselves_but_not_with_strangers() {
-    let upstream = Upstream::echo().await;
+    let upstream = MockUpstream::spawn_echo().await;
     let yaml = format!(
         "upstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
@@ -235,12 +235,12 @@ async fn workers_share_a_port_among_themselves_but_not_with_strangers() {
             Arc::new(|| Box::pin(std::future::ready(()))),
         );
         let shared = Arc::new(shared);
-        Proxy::start(&shared, &ready_signal()).map(|proxy| Gateway { proxy, shared })
+        Proxy::start(&shared, &already_ready_signal()).map(|proxy| Gateway { proxy, shared })
     };
     let gateway = start("127.0.0.1:0").unwrap();
     with_timeout(async {
         for _ in 0..20 {
-            assert_eq!(gateway.send(GET).await.status(), 200);
+            assert_eq!(gateway.send_request(GET).await.status(), 200);
         }
         let second = start(&gateway.address().to_string());
         assert_eq!(second.err().unwrap().kind(), std::io::ErrorKind::AddrInUse);

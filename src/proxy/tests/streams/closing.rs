@@ -7,9 +7,9 @@ use super::*;
 const BODY_BYTES: usize = 1 << 20;
 
 /// Answers one request with a body of [`BODY_BYTES`].
-async fn download_upstream() -> Upstream {
-    Upstream::spawn(|mut peer, _| async move {
-        peer.head().await;
+async fn download_upstream() -> MockUpstream {
+    MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await;
         peer.send(&format!(
             "HTTP/1.1 200 OK\r\nContent-Length: {BODY_BYTES}\r\n\r\n"
         ))
@@ -28,11 +28,11 @@ async fn connect_with_small_buffer(gateway: &Gateway) -> TcpStream {
 
 #[tokio::test]
 async fn a_connection_without_a_first_request_gets_a_goaway() {
-    let upstream = Upstream::echo().await;
-    let gateway = gateway(&upstream, "  header_read_timeout: 1s\n", "");
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_gateway(&upstream, "  header_read_timeout: 1s\n", "");
     with_timeout(async {
-        let mut client = raw_client(&gateway, 65_535).await;
-        assert_eq!(client.expect(GOAWAY, 0).await.payload[4..8], [0; 4]);
+        let mut client = connect_raw_http2_client(&gateway, 65_535).await;
+        assert_eq!(client.expect_frame(GOAWAY, 0).await.payload[4..8], [0; 4]);
     })
     .await;
 }
@@ -40,21 +40,22 @@ async fn a_connection_without_a_first_request_gets_a_goaway() {
 #[tokio::test]
 async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
     let upstream = download_upstream().await;
-    let gateway = gateway(&upstream, "", "");
+    let gateway = start_gateway(&upstream, "", "");
     with_timeout(async {
-        let mut client = Peer::http2_client(connect_with_small_buffer(&gateway).await, 1 << 30).await;
-        client.write(&request("GET", 1, "/")).await;
-        client.expect(HEADERS, 1).await;
+        let mut client =
+            RawConnection::http2_client(connect_with_small_buffer(&gateway).await, 1 << 30).await;
+        client.write(&request_headers_frame("GET", 1, "/")).await;
+        client.expect_frame(HEADERS, 1).await;
         let download = async move {
             let mut bytes = 0;
-            while let Some(next) = client.frame().await {
+            while let Some(next) = client.read_frame().await {
                 if next.kind == DATA {
                     bytes += next.payload.len();
                     // A slow link: the download outlasts the last write and the wait for the answer to the GOAWAY.
                     tokio::time::sleep(Duration::from_micros(2 * next.payload.len() as u64)).await;
                     let _ = client
                         .stream
-                        .write_all(&frame(WINDOW_UPDATE, 0, 0, &[0, 0, 0, 1]))
+                        .write_all(&encode_frame(WINDOW_UPDATE, 0, 0, &[0, 0, 0, 1]))
                         .await;
                 }
             }
@@ -71,13 +72,13 @@ async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
 #[tokio::test]
 async fn late_bytes_from_an_http1_client_do_not_destroy_the_last_response() {
     let upstream = download_upstream().await;
-    let gateway = gateway(&upstream, "", "");
+    let gateway = start_gateway(&upstream, "", "");
     with_timeout(async {
-        let mut client = Peer::new(connect_with_small_buffer(&gateway).await);
+        let mut client = RawConnection::new(connect_with_small_buffer(&gateway).await);
         client
             .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
             .await;
-        client.head().await.unwrap();
+        client.read_head().await.unwrap();
         // Most of the rest is in the gateway's send buffer by now.
         client.read_exact(BODY_BYTES - (128 << 10)).await;
         client.send("\r\n").await;
@@ -88,13 +89,13 @@ async fn late_bytes_from_an_http1_client_do_not_destroy_the_last_response() {
 
 #[tokio::test]
 async fn an_http_1_0_client_gets_a_reset_if_a_body_without_length_breaks_off() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        peer.head().await;
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await;
         peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\npart\r\n")
             .await;
     })
     .await;
-    let gateway = gateway(&upstream, "", "");
+    let gateway = start_gateway(&upstream, "", "");
     with_timeout(async {
         let mut client = gateway.connect().await;
         client.send("GET / HTTP/1.0\r\nHost: a\r\n\r\n").await;

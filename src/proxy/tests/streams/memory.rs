@@ -5,21 +5,28 @@ use crate::runtime::memory_budget::Pressure;
 
 const BUDGET_BYTES: u64 = 16 << 20;
 
-fn budgeted_gateway(upstream: &Upstream, more: &str) -> Gateway {
-    let gateway = gateway(upstream, &format!("  memory_bytes_max: {BUDGET_BYTES}\n"), more);
-    gateway.shared.metrics().memory().simulated_bytes.store(1, SeqCst);
+fn start_memory_limited_gateway(upstream: &MockUpstream, more: &str) -> Gateway {
+    let gateway = start_gateway(upstream, &format!("  memory_bytes_max: {BUDGET_BYTES}\n"), more);
+    gateway
+        .shared
+        .metrics()
+        .memory()
+        .simulated_used_bytes
+        .store(1, SeqCst);
     gateway
 }
 
-async fn simulate_usage(gateway: &Gateway, percent: u64, expected: Pressure) {
+async fn simulate_memory_usage(gateway: &Gateway, percent: u64, expected: Pressure) {
     let memory = gateway.shared.metrics().memory();
-    memory.simulated_bytes.store(BUDGET_BYTES * percent / 100, SeqCst);
+    memory
+        .simulated_used_bytes
+        .store(BUDGET_BYTES * percent / 100, SeqCst);
     eventually("the pressure changes", async || memory.pressure() == expected).await;
 }
 
 /// Reads only the body of `/read`, and then reports its size. Other uploads stall in the connection's large window.
-async fn selective_server() -> Upstream {
-    Upstream::spawn(|peer, _| async move {
+async fn start_upload_stalling_upstream() -> MockUpstream {
+    MockUpstream::spawn(|peer, _| async move {
         let mut builder = h2::server::Builder::new();
         builder
             .initial_connection_window_size(1 << 30)
@@ -40,29 +47,33 @@ async fn selective_server() -> Upstream {
 }
 
 /// Starts `streams` uploads of 240 KiB that stall, and sends as much as the connection window allows. Returns the bytes sent.
-async fn stall_uploads(client: &mut Peer, streams: u32) -> usize {
+async fn stall_uploads(client: &mut RawConnection, streams: u32) -> usize {
     const FRAME_BYTES: usize = 15 << 10;
     let (mut window, mut sent) = (65_535, 0);
     for stream in (1..2 * streams).step_by(2) {
-        client.write(&request("POST", stream, "/stall")).await;
+        client
+            .write(&request_headers_frame("POST", stream, "/stall"))
+            .await;
         for _ in 0..16 {
             // A window update follows the turn that buffered the data, and so at the latest the third PING.
             for _ in 0..3 {
                 if window < FRAME_BYTES {
-                    window += client.round_trip().await;
+                    window += client.ping_and_count_credit().await;
                 }
             }
             if window < FRAME_BYTES {
                 return sent;
             }
-            client.write(&frame(DATA, 0, stream, &[0; FRAME_BYTES])).await;
+            client
+                .write(&encode_frame(DATA, 0, stream, &[0; FRAME_BYTES]))
+                .await;
             (window, sent) = (window - FRAME_BYTES, sent + FRAME_BYTES);
         }
     }
     sent
 }
 
-pub(super) async fn upload(client: &SendRequest<Bytes>, path: &str, bytes: usize) -> ResponseFuture {
+pub(super) async fn start_upload(client: &SendRequest<Bytes>, path: &str, bytes: usize) -> ResponseFuture {
     let request = Request::post(format!("http://a{path}")).body(()).unwrap();
     let (response, mut body) = client
         .clone()
@@ -77,20 +88,20 @@ pub(super) async fn upload(client: &SendRequest<Bytes>, path: &str, bytes: usize
 
 #[tokio::test]
 async fn stalled_uploads_do_not_block_another_on_their_connection() {
-    let upstream = selective_server().await;
-    let gateway = gateway(&upstream, "", "protocol: h2");
+    let upstream = start_upload_stalling_upstream().await;
+    let gateway = start_gateway(&upstream, "", "protocol: h2");
     let memory = gateway.shared.metrics().memory();
-    memory.simulated_bytes.store(1, SeqCst);
+    memory.simulated_used_bytes.store(1, SeqCst);
     with_timeout(async {
-        let (client, mut stalled) = (h2_client(&gateway, 65_535).await, Vec::new());
+        let (client, mut stalled) = (connect_h2_client(&gateway, 65_535).await, Vec::new());
         for _ in 0..28 {
-            stalled.push(upload(&client, "/stall", 400_000).await);
+            stalled.push(start_upload(&client, "/stall", 400_000).await);
         }
         eventually("the uploads are buffered", async || {
-            memory.upload_bytes() > 5 << 20
+            memory.buffered_upload_bytes() > 5 << 20
         })
         .await;
-        let response = upload(&client, "/read", 1 << 20).await.await.unwrap();
+        let response = start_upload(&client, "/read", 1 << 20).await.await.unwrap();
         assert_eq!(response.headers()["x-bytes"], "1048576");
         drop((client, stalled));
     })
@@ -99,15 +110,15 @@ async fn stalled_uploads_do_not_block_another_on_their_connection() {
 
 #[tokio::test]
 async fn one_connection_buffers_at_most_8_mib() {
-    let upstream = selective_server().await;
-    let gateway = gateway(&upstream, "", "protocol: h2");
+    let upstream = start_upload_stalling_upstream().await;
+    let gateway = start_gateway(&upstream, "", "protocol: h2");
     let memory = gateway.shared.metrics().memory();
-    memory.simulated_bytes.store(1, SeqCst);
+    memory.simulated_used_bytes.store(1, SeqCst);
     with_timeout(async {
-        let mut client = raw_client(&gateway, 65_535).await;
+        let mut client = connect_raw_http2_client(&gateway, 65_535).await;
         stall_uploads(&mut client, 90).await;
-        client.round_trip().await;
-        let buffered = memory.upload_bytes();
+        client.ping_and_count_credit().await;
+        let buffered = memory.buffered_upload_bytes();
         assert!((7 << 20..=8 << 20).contains(&buffered), "{buffered}");
     })
     .await;
@@ -115,8 +126,8 @@ async fn one_connection_buffers_at_most_8_mib() {
 
 #[tokio::test]
 async fn beyond_the_upload_allowance_new_clients_get_1_mib_unless_memory_is_short() {
-    let upstream = selective_server().await;
-    let gateway = budgeted_gateway(&upstream, "protocol: h2");
+    let upstream = start_upload_stalling_upstream().await;
+    let gateway = start_memory_limited_gateway(&upstream, "protocol: h2");
     let memory = gateway.shared.metrics().memory();
     with_timeout(async {
         let mut clients = Vec::new();
@@ -127,24 +138,27 @@ async fn beyond_the_upload_allowance_new_clients_get_1_mib_unless_memory_is_shor
             (1, Pressure::Normal, 1_000_000..2 << 20),
             (75, Pressure::High, 60_000..256 << 10),
         ] {
-            simulate_usage(&gateway, percent, pressure).await;
-            let mut client = raw_client(&gateway, 65_535).await;
+            simulate_memory_usage(&gateway, percent, pressure).await;
+            let mut client = connect_raw_http2_client(&gateway, 65_535).await;
             let sent = stall_uploads(&mut client, 90).await;
             assert!(expected.contains(&sent), "{sent}");
             clients.push(client);
         }
-        let response = upload(&h2_client(&gateway, 65_535).await, "/read", 1 << 20).await;
+        let response = start_upload(&connect_h2_client(&gateway, 65_535).await, "/read", 1 << 20).await;
         assert_eq!(response.await.unwrap().headers()["x-bytes"], "1048576");
         drop(clients);
-        eventually("the buffers are released", async || memory.upload_bytes() == 0).await;
+        eventually("the buffers are released", async || {
+            memory.buffered_upload_bytes() == 0
+        })
+        .await;
     })
     .await;
 }
 
 #[tokio::test]
 async fn near_the_budget_new_requests_get_503_until_usage_drops() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
             peer.send(if request.head.contains("/open") {
                 CHUNKED
             } else {
@@ -154,22 +168,22 @@ async fn near_the_budget_new_requests_get_503_until_usage_drops() {
         }
     })
     .await;
-    let gateway = budgeted_gateway(&upstream, "");
+    let gateway = start_memory_limited_gateway(&upstream, "");
     with_timeout(async {
-        let (client, mut open) = (h2_client(&gateway, 65_535).await, Vec::new());
-        simulate_usage(&gateway, 90, Pressure::Critical).await;
+        let (client, mut open) = (connect_h2_client(&gateway, 65_535).await, Vec::new());
+        simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
         // A few requests are served at any pressure.
         for _ in 0..32 {
-            open.push(get(&client, "/open").await.unwrap());
+            open.push(send_get(&client, "/open").await.unwrap());
         }
         assert!(open.iter().all(|response| response.status() == 200));
-        assert_eq!(get(&client, "/").await.unwrap().status(), 503);
-        let rejected = gateway.send(GET).await;
+        assert_eq!(send_get(&client, "/").await.unwrap().status(), 503);
+        let rejected = gateway.send_request(GET).await;
         assert_eq!(rejected.status(), 503);
-        assert_eq!(rejected.json()["message"], "the gateway is overloaded");
-        assert_eq!(gateway.shared.metrics().shard(0).requests_shed.get(), 2);
-        simulate_usage(&gateway, 75, Pressure::High).await;
-        assert_eq!(gateway.send(GET).await.status(), 200);
+        assert_eq!(rejected.body_json()["message"], "the gateway is overloaded");
+        assert_eq!(gateway.shared.metrics().worker_shard(0).requests_shed.get(), 2);
+        simulate_memory_usage(&gateway, 75, Pressure::High).await;
+        assert_eq!(gateway.send_request(GET).await.status(), 200);
     })
     .await;
 }
@@ -177,9 +191,9 @@ async fn near_the_budget_new_requests_get_503_until_usage_drops() {
 #[tokio::test]
 async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
     const UPGRADE: &str = "Connection: upgrade\r\nUpgrade: websocket\r\n\r\n";
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
-            if request.field("upgrade").is_some() {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
+            if request.header("upgrade").is_some() {
                 peer.send(&format!("HTTP/1.1 101 Switching Protocols\r\n{UPGRADE}"))
                     .await;
             } else {
@@ -193,57 +207,60 @@ async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
         }
     })
     .await;
-    let gateway = budgeted_gateway(&upstream, "");
+    let gateway = start_memory_limited_gateway(&upstream, "");
     let handshake = format!("GET / HTTP/1.1\r\nHost: a\r\n{UPGRADE}");
     with_timeout(async {
-        let (client, mut open) = (h2_client(&gateway, 65_535).await, Vec::new());
+        let (client, mut open) = (connect_h2_client(&gateway, 65_535).await, Vec::new());
         let mut tunnels = Vec::new();
-        simulate_usage(&gateway, 90, Pressure::Critical).await;
+        simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
         for _ in 0..32 {
             let mut tunnel = gateway.connect().await;
             tunnel.send(&handshake).await;
-            assert_eq!(tunnel.head().await.unwrap().status(), 101);
+            assert_eq!(tunnel.read_head().await.unwrap().status(), 101);
             tunnels.push(tunnel);
             eventually("only the tunnels are in flight", async || {
-                gateway.shared.metrics().shard(0).in_flight.get() == tunnels.len() as u64
+                gateway.shared.metrics().worker_shard(0).requests_in_flight.get() == tunnels.len() as u64
             })
             .await;
         }
         // The number of tunnels stays bounded.
-        assert_eq!(gateway.send(&handshake).await.status(), 503);
-        assert_eq!(gateway.send(GET).await.status(), 200);
-        simulate_usage(&gateway, 1, Pressure::Normal).await;
+        assert_eq!(gateway.send_request(&handshake).await.status(), 503);
+        assert_eq!(gateway.send_request(GET).await.status(), 200);
+        simulate_memory_usage(&gateway, 1, Pressure::Normal).await;
         for _ in 0..40 {
-            open.push(get(&client, "/open").await.unwrap());
+            open.push(send_get(&client, "/open").await.unwrap());
         }
         assert!(open.iter().all(|response| response.status() == 200));
-        simulate_usage(&gateway, 90, Pressure::Critical).await;
-        assert_eq!(gateway.send(GET).await.status(), 200);
+        simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
+        assert_eq!(gateway.send_request(GET).await.status(), 200);
     })
     .await;
 }
 
 #[tokio::test]
 async fn beyond_the_budget_the_largest_buffers_are_closed_first_and_waiting_requests_stay() {
-    let upstream = selective_server().await;
-    let gateway = budgeted_gateway(&upstream, "protocol: h2");
-    let closed = || gateway.shared.metrics().shard(0).connections_shed.get();
+    let upstream = start_upload_stalling_upstream().await;
+    let gateway = start_memory_limited_gateway(&upstream, "protocol: h2");
+    let closed = || gateway.shared.metrics().worker_shard(0).connections_shed.get();
     with_timeout(async {
-        let mut waiting = raw_client(&gateway, 65_535).await;
-        waiting.write(&request("POST", 1, "/read")).await;
+        let mut waiting = connect_raw_http2_client(&gateway, 65_535).await;
+        waiting.write(&request_headers_frame("POST", 1, "/read")).await;
         let mut partial = gateway.connect().await;
         partial.send("GET / HTTP/1.1\r\nHost: ").await;
-        let mut large = raw_client(&gateway, 65_535).await;
+        let mut large = connect_raw_http2_client(&gateway, 65_535).await;
         stall_uploads(&mut large, 10).await;
-        large.round_trip().await;
-        simulate_usage(&gateway, 101, Pressure::Exhausted).await;
-        while large.frame().await.is_some() {}
+        large.ping_and_count_credit().await;
+        simulate_memory_usage(&gateway, 101, Pressure::Exhausted).await;
+        while large.read_frame().await.is_some() {}
         assert_eq!(closed(), 1);
         // Usage keeps growing.
-        simulate_usage(&gateway, 110, Pressure::Exhausted).await;
-        assert!(partial.is_at_end().await);
-        waiting.write(&frame(DATA, END_STREAM, 1, b"x")).await;
-        assert_eq!(waiting.expect(HEADERS, 1).await.payload[..1], *STATUS_200);
+        simulate_memory_usage(&gateway, 110, Pressure::Exhausted).await;
+        assert!(partial.is_at_eof().await);
+        waiting.write(&encode_frame(DATA, END_STREAM, 1, b"x")).await;
+        assert_eq!(
+            waiting.expect_frame(HEADERS, 1).await.payload[..1],
+            *HPACK_STATUS_200
+        );
         assert_eq!(closed(), 2);
     })
     .await;

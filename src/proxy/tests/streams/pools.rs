@@ -7,9 +7,9 @@ use super::*;
 #[tokio::test]
 async fn tunnels_do_not_count_toward_the_connection_limit_of_an_upstream() {
     const UPGRADE: &str = "Connection: upgrade\r\nUpgrade: websocket\r\n\r\n";
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while let Some(request) = peer.head().await {
-            if request.field("upgrade").is_none() {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while let Some(request) = peer.read_head().await {
+            if request.header("upgrade").is_none() {
                 peer.send(OK).await;
                 continue;
             }
@@ -20,7 +20,7 @@ async fn tunnels_do_not_count_toward_the_connection_limit_of_an_upstream() {
         }
     })
     .await;
-    let gateway = gateway(&upstream, "", "connections_max: 2");
+    let gateway = start_gateway(&upstream, "", "connections_max: 2");
     with_timeout(async {
         let mut tunnels = Vec::new();
         // All at once, so that most handshakes wait in the queue.
@@ -32,9 +32,9 @@ async fn tunnels_do_not_count_toward_the_connection_limit_of_an_upstream() {
             tunnels.push(client);
         }
         for client in &mut tunnels {
-            assert_eq!(client.head().await.unwrap().status(), 101);
+            assert_eq!(client.read_head().await.unwrap().status(), 101);
         }
-        assert_eq!(gateway.send(GET).await.status(), 200);
+        assert_eq!(gateway.send_request(GET).await.status(), 200);
         for client in &mut tunnels {
             client.send("ping").await;
             assert_eq!(client.read_exact(4).await, b"ping");
@@ -47,21 +47,21 @@ async fn tunnels_do_not_count_toward_the_connection_limit_of_an_upstream() {
 async fn repeated_bursts_reuse_all_upstream_connections() {
     const CLIENTS: usize = 100;
     let together = Arc::new(Barrier::new(CLIENTS));
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let together = Arc::clone(&together);
         async move {
-            while peer.head().await.is_some() {
+            while peer.read_head().await.is_some() {
                 together.wait().await;
                 peer.send(OK).await;
             }
         }
     })
     .await;
-    let gateway = gateway(&upstream, "", "");
+    let gateway = start_gateway(&upstream, "", "");
     with_timeout(async {
-        let client = h2_client(&gateway, 65_535).await;
+        let client = connect_h2_client(&gateway, 65_535).await;
         for _ in 0..4 {
-            for response in [(); CLIENTS].map(|()| get(&client, "/")) {
+            for response in [(); CLIENTS].map(|()| send_get(&client, "/")) {
                 assert_eq!(
                     read_frames(response.await.unwrap().into_body()).await.concat(),
                     b"ok"
@@ -70,5 +70,5 @@ async fn repeated_bursts_reuse_all_upstream_connections() {
         }
     })
     .await;
-    assert_eq!(upstream.connections(), CLIENTS);
+    assert_eq!(upstream.connection_count(), CLIENTS);
 }

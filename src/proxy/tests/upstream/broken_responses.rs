@@ -4,13 +4,15 @@ use crate::telemetry::metrics::labels::UpstreamFailure;
 use crate::tests::*;
 
 /// Starts an upstream that responds before the request is complete, and aborts the response for `/breaks`.
-async fn early_upstream() -> Upstream {
-    Upstream::spawn(|mut peer, _| async move {
-        let Some(request) = peer.head().await else { return };
+async fn start_early_response_upstream() -> MockUpstream {
+    MockUpstream::spawn(|mut peer, _| async move {
+        let Some(request) = peer.read_head().await else {
+            return;
+        };
         let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
         peer.send(&format!("{head}2\r\nok\r\n")).await;
         if !request.head.contains("/breaks") {
-            while peer.fill().await {}
+            while peer.fill_read_buffer().await {}
         }
     })
     .await
@@ -18,7 +20,10 @@ async fn early_upstream() -> Upstream {
 
 #[tokio::test]
 async fn a_client_that_breaks_off_or_stalls_has_no_server_left_out() {
-    let (one, other) = (early_upstream().await, early_upstream().await);
+    let (one, other) = (
+        start_early_response_upstream().await,
+        start_early_response_upstream().await,
+    );
     let open = "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n";
     let (whole, breaks) = (
         "GET / HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -36,14 +41,14 @@ async fn a_client_that_breaks_off_or_stalls_has_no_server_left_out() {
         let yaml = format!(
             "upstreams:\n  - name: up\n    targets: {targets}\n    idle_timeout: 100ms\n    ejection: {{failures: 1}}\n"
         );
-        let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+        let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
         with_timeout(async {
             let mut client = gateway.connect().await;
             client.send(request).await;
-            assert_eq!(client.head().await.map(|head| head.status()), Some(200));
-            assert_eq!(client.chunk().await.as_deref(), Some(&b"ok"[..]));
+            assert_eq!(client.read_head().await.map(|head| head.status()), Some(200));
+            assert_eq!(client.read_chunk().await.as_deref(), Some(&b"ok"[..]));
             client.send(rest).await;
-            assert!(client.is_at_end().await, "{:?}", client.unread);
+            assert!(client.is_at_eof().await, "{:?}", client.read_buffer);
         })
         .await;
         let metrics = gateway.metrics();

@@ -12,19 +12,19 @@ use std::time::Instant;
 
 use tokio::net::UdpSocket;
 
-use super::load_balancing::{Server, start};
+use super::load_balancing::{NamedUpstream, start_gateway_from_yaml};
 use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /// The IPv4 and the IPv6 records of one name. `None` makes the query fail.
-type Records = [Option<Vec<IpAddr>>; 2];
+type AddressRecords = [Option<Vec<IpAddr>>; 2];
 
 /// The time of each A query, by query ID. A retransmitted query has the same ID.
-type Queries = Arc<Mutex<HashMap<[u8; 2], Instant>>>;
+type QueryTimesById = Arc<Mutex<HashMap<[u8; 2], Instant>>>;
 
 /// Starts a name server that replies with the result of `answer`, or not at all if that is `None`.
-async fn dns_server(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> SocketAddr {
+async fn start_scripted_dns_server(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
     tokio::spawn(async move {
@@ -39,14 +39,20 @@ async fn dns_server(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) 
 }
 
 /// Starts a name server that serves `records` for one name, with a TTL of `ttl` seconds. Without records it does not reply.
-async fn name_server(records: Arc<Mutex<Option<Records>>>, ttl: u8, queries: Queries) -> SocketAddr {
-    dns_server(move |query| {
+async fn start_address_dns_server(
+    records: Arc<Mutex<Option<AddressRecords>>>,
+    ttl: u8,
+    queries: QueryTimesById,
+) -> SocketAddr {
+    start_scripted_dns_server(move |query| {
         if record_type(query) == A {
             let id = [query[0], query[1]];
             queries.lock().unwrap().entry(id).or_insert_with(Instant::now);
         }
         let records = records.lock().unwrap();
-        records.as_ref().map(|records| answer(query, records, ttl))
+        records
+            .as_ref()
+            .map(|records| encode_dns_answer(query, records, ttl))
     })
     .await
 }
@@ -55,15 +61,15 @@ const A: u8 = 1;
 const AAAA: u8 = 28;
 
 /// Returns the offset of the question's type, after the 12-byte header and the labels (RFC 1035 §4.1).
-fn type_offset(query: &[u8]) -> usize {
+fn question_type_offset(query: &[u8]) -> usize {
     12 + query[12..].iter().position(|&b| b == 0).unwrap() + 2
 }
 
 fn record_type(query: &[u8]) -> u8 {
-    query[type_offset(query)]
+    query[question_type_offset(query)]
 }
 
-fn answer(query: &[u8], records: &Records, ttl: u8) -> Vec<u8> {
+fn encode_dns_answer(query: &[u8], records: &AddressRecords, ttl: u8) -> Vec<u8> {
     let found = match record_type(query) {
         A => records[0].clone(),
         AAAA => records[1].clone(),
@@ -85,7 +91,7 @@ fn answer(query: &[u8], records: &Records, ttl: u8) -> Vec<u8> {
         0,
         0,
     ]);
-    answer.extend(&query[12..type_offset(query) + 3]);
+    answer.extend(&query[12..question_type_offset(query) + 3]);
     for ip in found {
         // The name and the type as in the question; IN, the TTL.
         answer.extend([0xc0, 12, 0, record_type(query), 0, 1, 0, 0, 0, ttl, 0]);
@@ -95,13 +101,13 @@ fn answer(query: &[u8], records: &Records, ttl: u8) -> Vec<u8> {
         }
     }
     if is_nothing {
-        answer.extend(start_of_authority(ttl));
+        answer.extend(encode_soa_record(ttl));
     }
     answer
 }
 
 /// Returns an SOA record whose TTL and MINIMUM field set the negative caching time (RFC 2308 §5).
-fn start_of_authority(ttl: u8) -> Vec<u8> {
+fn encode_soa_record(ttl: u8) -> Vec<u8> {
     const SOA: u8 = 6;
     let names_and_numbers = [0; 2 + 4 * 4];
     let data = [&names_and_numbers[..], &[0, 0, 0, ttl]].concat();
@@ -109,22 +115,22 @@ fn start_of_authority(ttl: u8) -> Vec<u8> {
     [&[0xc0, 12, 0, SOA, 0, 1, 0, 0, 0, ttl, 0, length], &data[..]].concat()
 }
 
-fn ips(texts: &[&str]) -> Option<Vec<IpAddr>> {
+fn parse_ips(texts: &[&str]) -> Option<Vec<IpAddr>> {
     Some(texts.iter().map(|text| text.parse().unwrap()).collect())
 }
 
 /// Starts a gateway whose only target is a name with `records`, at `port`. It resolves the name frequently, regardless of
 /// `ttl`.
-async fn dns_gateway(records: &Arc<Mutex<Option<Records>>>, ttl: u8, port: u16) -> Gateway {
-    let dns = name_server(Arc::clone(records), ttl, Queries::default()).await;
-    start(&format!(
+async fn dns_gateway(records: &Arc<Mutex<Option<AddressRecords>>>, ttl: u8, port: u16) -> Gateway {
+    let dns = start_address_dns_server(Arc::clone(records), ttl, QueryTimesById::default()).await;
+    start_gateway_from_yaml(&format!(
         "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 200ms}}\nupstreams:\n  - name: up\n    \
          targets: ['http://app.weir-test.net:{port}']\n    connect_timeout: 10s\n"
     ))
 }
 
 /// The addresses that are in use.
-fn addresses(gateway: &Gateway) -> Vec<String> {
+fn endpoint_addresses(gateway: &Gateway) -> Vec<String> {
     let endpoints = gateway.metrics().upstreams.remove(0).endpoints;
     let address = |name: &str| name.split(['(', ')']).nth(1).unwrap().to_owned();
     endpoints.iter().map(|endpoint| address(&endpoint.name)).collect()
@@ -132,20 +138,20 @@ fn addresses(gateway: &Gateway) -> Vec<String> {
 
 #[tokio::test]
 async fn a_name_is_followed_to_all_of_its_addresses_and_kept_when_its_name_server_fails() {
-    let first = Server::start("first").await;
+    let first = NamedUpstream::start("first").await;
     let port = first.upstream.address.port();
     // The same port, since one target has one.
-    let second = Server::at(&format!("127.0.0.2:{port}"), "second").await;
-    let records = Arc::new(Mutex::new(Some([ips(&["127.0.0.1"]), ips(&[])])));
+    let second = NamedUpstream::start_at(&format!("127.0.0.2:{port}"), "second").await;
+    let records = Arc::new(Mutex::new(Some([parse_ips(&["127.0.0.1"]), parse_ips(&[])])));
     let gateway = dns_gateway(&records, 0, port).await;
-    let says = |texts: &[&str]| *records.lock().unwrap() = Some([ips(texts), ips(&[])]);
+    let says = |texts: &[&str]| *records.lock().unwrap() = Some([parse_ips(texts), parse_ips(&[])]);
     with_timeout(async {
         // The first request waits for the lookup.
-        assert_eq!(gateway.send(GET).await.text(), "first");
+        assert_eq!(gateway.send_request(GET).await.body_text(), "first");
         says(&["127.0.0.2", "127.0.0.1"]);
         eventually("both are asked", async || {
-            gateway.send(GET).await;
-            second.requests() > 0
+            gateway.send_request(GET).await;
+            second.request_count() > 0
         })
         .await;
         says(&["127.0.0.2"]);
@@ -157,7 +163,7 @@ async fn a_name_is_followed_to_all_of_its_addresses_and_kept_when_its_name_serve
         assert_eq!(gateway.metrics().upstreams[0].endpoints[0].name, name);
         *records.lock().unwrap() = None;
         for _ in 0..4 {
-            assert_eq!(gateway.send(GET).await.text(), "second");
+            assert_eq!(gateway.send_request(GET).await.body_text(), "second");
         }
     })
     .await;
@@ -168,19 +174,23 @@ async fn addresses_of_a_family_that_cannot_be_looked_up_stay_and_go_when_there_a
     let records = Arc::new(Mutex::new(None));
     let gateway = dns_gateway(&records, 0, 80).await;
     let steps = [
-        (ips(&["127.0.0.1"]), ips(&["::1"]), &["127.0.0.1", "::1"][..]),
+        (
+            parse_ips(&["127.0.0.1"]),
+            parse_ips(&["::1"]),
+            &["127.0.0.1", "::1"][..],
+        ),
         // What is new shows that the name was looked up again.
-        (None, ips(&["::2"]), &["127.0.0.1", "::2"]),
-        (ips(&[]), ips(&["::3"]), &["::3"]),
-        (ips(&["127.0.0.2"]), None, &["127.0.0.2", "::3"]),
-        (ips(&["127.0.0.3"]), ips(&[]), &["127.0.0.3"]),
+        (None, parse_ips(&["::2"]), &["127.0.0.1", "::2"]),
+        (parse_ips(&[]), parse_ips(&["::3"]), &["::3"]),
+        (parse_ips(&["127.0.0.2"]), None, &["127.0.0.2", "::3"]),
+        (parse_ips(&["127.0.0.3"]), parse_ips(&[]), &["127.0.0.3"]),
         // A family of which nothing was known takes nothing away by failing.
-        (ips(&["127.0.0.4"]), None, &["127.0.0.4"]),
+        (parse_ips(&["127.0.0.4"]), None, &["127.0.0.4"]),
     ];
     for (v4, v6, expected) in steps {
         let what = format!("{v4:?} and {v6:?} make {expected:?}");
         *records.lock().unwrap() = Some([v4, v6]);
-        eventually(&what, async || addresses(&gateway) == expected).await;
+        eventually(&what, async || endpoint_addresses(&gateway) == expected).await;
     }
 }
 
@@ -188,22 +198,22 @@ async fn addresses_of_a_family_that_cannot_be_looked_up_stay_and_go_when_there_a
 /// negative TTL.
 #[tokio::test]
 async fn no_answer_outlives_the_next_lookup_however_long_it_holds() {
-    let records = Arc::new(Mutex::new(Some([ips(&[]), ips(&[])])));
+    let records = Arc::new(Mutex::new(Some([parse_ips(&[]), parse_ips(&[])])));
     let gateway = dns_gateway(&records, u8::MAX, 80).await;
     // It comes when the first lookup has ended.
-    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 503);
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 503);
     for address in ["127.0.0.1", "127.0.0.2"] {
-        *records.lock().unwrap() = Some([ips(&[address]), ips(&[])]);
-        eventually(address, async || addresses(&gateway) == [address]).await;
+        *records.lock().unwrap() = Some([parse_ips(&[address]), parse_ips(&[])]);
+        eventually(address, async || endpoint_addresses(&gateway) == [address]).await;
     }
 }
 
 #[tokio::test]
 async fn a_name_is_looked_up_again_when_its_ttl_is_over_and_not_before() {
-    let records = Arc::new(Mutex::new(Some([ips(&["127.0.0.1"]), ips(&[])])));
-    let queries = Queries::default();
-    let dns = name_server(records, 1, Arc::clone(&queries)).await;
-    let _gateway = start(&format!(
+    let records = Arc::new(Mutex::new(Some([parse_ips(&["127.0.0.1"]), parse_ips(&[])])));
+    let queries = QueryTimesById::default();
+    let dns = start_address_dns_server(records, 1, Arc::clone(&queries)).await;
+    let _gateway = start_gateway_from_yaml(&format!(
         "dns: {{servers: ['{dns}'], ttl_min: 100ms}}\nupstreams:\n  - name: up\n    \
          targets: ['http://app.weir-test.net']\n"
     ));
@@ -221,27 +231,31 @@ async fn a_name_is_looked_up_again_when_its_ttl_is_over_and_not_before() {
 
 #[tokio::test]
 async fn servers_are_found_by_names_with_underscores_as_containers_have_them() {
-    let server = Server::start("app").await;
+    let server = NamedUpstream::start("app").await;
     let port = server.upstream.address.port();
-    let records = Arc::new(Mutex::new(Some([ips(&["127.0.0.1"]), ips(&[])])));
-    let dns = name_server(records, 1, Queries::default()).await;
-    let gateway = start(&format!(
+    let records = Arc::new(Mutex::new(Some([parse_ips(&["127.0.0.1"]), parse_ips(&[])])));
+    let dns = start_address_dns_server(records, 1, QueryTimesById::default()).await;
+    let gateway = start_gateway_from_yaml(&format!(
         "dns: {{servers: ['{dns}']}}\nupstreams:\n  - name: up\n    targets: ['http://my_app.weir-test.net:{port}']\n"
     ));
-    assert_eq!(with_timeout(gateway.send(GET)).await.text(), "app");
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.body_text(), "app");
 }
 
 /// Starts a name server with one SRV record, which points to 127.0.0.1 and `port`.
-async fn srv_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
+async fn start_srv_dns_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
     const SRV: u8 = 33;
-    dns_server(move |query| {
+    start_scripted_dns_server(move |query| {
         let port = *port.lock().unwrap();
         let Some(port) = port.filter(|_| record_type(query) == SRV) else {
-            return Some(answer(query, &[ips(&["127.0.0.1"]), ips(&[])], 0));
+            return Some(encode_dns_answer(
+                query,
+                &[parse_ips(&["127.0.0.1"]), parse_ips(&[])],
+                0,
+            ));
         };
         let mut answer = query[..2].to_vec();
         answer.extend([0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0]);
-        answer.extend(&query[12..type_offset(query) + 3]);
+        answer.extend(&query[12..question_type_offset(query) + 3]);
         // Priority, weight, port, and the name of the question (RFC 2782).
         answer.extend([0xc0, 12, 0, SRV, 0, 1, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0]);
         answer.extend(port.to_be_bytes());
@@ -253,19 +267,22 @@ async fn srv_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
 
 #[tokio::test]
 async fn where_that_is_wished_the_records_of_a_service_say_at_which_port_its_servers_are() {
-    let (first, second) = (Server::start("first").await, Server::start("second").await);
+    let (first, second) = (
+        NamedUpstream::start("first").await,
+        NamedUpstream::start("second").await,
+    );
     let port = Arc::new(Mutex::new(Some(first.upstream.address.port())));
-    let dns = srv_server(Arc::clone(&port)).await;
-    let gateway = start(&format!(
+    let dns = start_srv_dns_server(Arc::clone(&port)).await;
+    let gateway = start_gateway_from_yaml(&format!(
         "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 200ms, srv: true}}\nupstreams:\n  - name: up\n    \
          targets: ['http://app.weir-test.net:{}']\n    connect_timeout: 10s\n",
         second.upstream.address.port()
     ));
     with_timeout(async {
-        assert_eq!(gateway.send(GET).await.text(), "first");
+        assert_eq!(gateway.send_request(GET).await.body_text(), "first");
         *port.lock().unwrap() = None;
         eventually("the target's port counts without", async || {
-            gateway.send(GET).await.text() == "second"
+            gateway.send_request(GET).await.body_text() == "second"
         })
         .await;
     })
@@ -273,22 +290,22 @@ async fn where_that_is_wished_the_records_of_a_service_say_at_which_port_its_ser
 }
 
 /// The SRV records of `app.test` as port and target, and the addresses of the targets `a` and `b`. `None` is SERVFAIL.
-type Zone = (Option<Vec<(u16, &'static str)>>, [Records; 2]);
+type SrvZone = (Option<Vec<(u16, &'static str)>>, [AddressRecords; 2]);
 
 /// Returns the name server, and its number of SRV queries. `app.test` itself has the address 127.0.0.9.
-async fn zone_server(zone: Arc<Mutex<Zone>>) -> (SocketAddr, Arc<AtomicUsize>) {
+async fn start_zone_dns_server(zone: Arc<Mutex<SrvZone>>) -> (SocketAddr, Arc<AtomicUsize>) {
     const SRV: u8 = 33;
     let queries = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&queries);
-    let server = dns_server(move |query| {
+    let server = start_scripted_dns_server(move |query| {
         let (records, targets) = zone.lock().unwrap().clone();
         if record_type(query) != SRV {
             let addresses = match &query[12..14] {
                 b"\x01a" => targets[0].clone(),
                 b"\x01b" => targets[1].clone(),
-                _ => [ips(&["127.0.0.9"]), ips(&[])],
+                _ => [parse_ips(&["127.0.0.9"]), parse_ips(&[])],
             };
-            return Some(answer(query, &addresses, 0));
+            return Some(encode_dns_answer(query, &addresses, 0));
         }
         counter.fetch_add(1, SeqCst);
         let (code, records) = (
@@ -297,7 +314,7 @@ async fn zone_server(zone: Arc<Mutex<Zone>>) -> (SocketAddr, Arc<AtomicUsize>) {
         );
         let mut answer = query[..2].to_vec();
         answer.extend([0x81, code, 0, 1, 0, records.len() as u8, 0, 0, 0, 0]);
-        answer.extend(&query[12..type_offset(query) + 3]);
+        answer.extend(&query[12..question_type_offset(query) + 3]);
         for (port, target) in records {
             let name = if target == "." {
                 "\0".to_owned()
@@ -332,10 +349,10 @@ async fn zone_server(zone: Arc<Mutex<Zone>>) -> (SocketAddr, Arc<AtomicUsize>) {
 
 #[tokio::test]
 async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
-    let v4 = |address| [ips(&[address]), ips(&[])];
-    let (failing, empty) = (|| [None, None], || [ips(&[]), ips(&[])]);
+    let v4 = |address| [parse_ips(&[address]), parse_ips(&[])];
+    let (failing, empty) = (|| [None, None], || [parse_ips(&[]), parse_ips(&[])]);
     let both = || Some(vec![(81, "a"), (82, "b")]);
-    let steps: [(Zone, &[&str]); 12] = [
+    let steps: [(SrvZone, &[&str]); 12] = [
         ((both(), [failing(), failing()]), &[]),
         ((None, [failing(), failing()]), &[]),
         (
@@ -349,7 +366,7 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
         ((both(), [empty(), failing()]), &["127.0.0.1", "127.0.0.3"]),
         ((None, [empty(), empty()]), &["127.0.0.1", "127.0.0.3"]),
         (
-            (both(), [[None, ips(&["::1"])], failing()]),
+            (both(), [[None, parse_ips(&["::1"])], failing()]),
             &["127.0.0.1", "127.0.0.3", "::1"],
         ),
         ((Some(vec![(82, "b")]), [failing(), failing()]), &["127.0.0.3"]),
@@ -362,28 +379,32 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
         ((Some(Vec::new()), [empty(), empty()]), &["127.0.0.9"]),
     ];
     let zone = Arc::new(Mutex::new(steps[0].0.clone()));
-    let (dns, queries) = zone_server(Arc::clone(&zone)).await;
+    let (dns, queries) = start_zone_dns_server(Arc::clone(&zone)).await;
     let config = |timeout: usize| {
         format!(
             "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 100ms, srv: true}}\n\
              upstreams: [{{name: up, targets: ['http://app.test'], response_timeout: {timeout}s}}]\n"
         )
     };
-    let mut gateway = start(&config(9));
+    let mut gateway = start_gateway_from_yaml(&config(9));
     for (index, (next, expected)) in steps.into_iter().enumerate() {
         *zone.lock().unwrap() = next;
         // Without a reload, after one that changes nothing, and after one that replaces the upstream.
         for timeout in [None, Some(9 + index), Some(10 + index)] {
             if let Some(timeout) = timeout {
                 gateway
-                    .reload_raw(&with_defaults(&config(timeout)))
+                    .reload_without_defaults(&add_default_settings(&config(timeout)))
                     .await
                     .unwrap();
             }
             // A lookup sends up to two SRV queries, and so may the one that a reload ends.
             let before = queries.load(SeqCst);
             eventually("it is looked up", async || queries.load(SeqCst) >= before + 6).await;
-            assert_eq!(addresses(&gateway), expected, "step {index}, timeout {timeout:?}");
+            assert_eq!(
+                endpoint_addresses(&gateway),
+                expected,
+                "step {index}, timeout {timeout:?}"
+            );
         }
     }
 }

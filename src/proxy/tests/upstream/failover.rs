@@ -3,7 +3,7 @@
 use tokio::net::TcpSocket;
 use tokio::task::JoinHandle;
 
-use super::load_balancing::start;
+use super::load_balancing::start_gateway_from_yaml;
 use crate::tests::*;
 
 const POST: &str = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
@@ -23,7 +23,7 @@ fn bound_socket(address: SocketAddr) -> TcpSocket {
 }
 
 impl RestartableServer {
-    fn stopped() -> Self {
+    fn new_stopped() -> Self {
         Self {
             reserved_port: bound_socket(([127, 0, 0, 1], 0).into()),
             task: None,
@@ -41,8 +41,8 @@ impl RestartableServer {
                 .unwrap();
             tokio::spawn(async move {
                 loop {
-                    let mut peer = Peer::new(listener.accept().await.unwrap().0);
-                    peer.head().await;
+                    let mut peer = RawConnection::new(listener.accept().await.unwrap().0);
+                    peer.read_head().await;
                     peer.send("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
                         .await;
                 }
@@ -51,10 +51,10 @@ impl RestartableServer {
     }
 }
 
-fn gateway(servers: &[RestartableServer], more: &str) -> Gateway {
+fn start_gateway(servers: &[RestartableServer], more: &str) -> Gateway {
     let url = |server: &RestartableServer| format!("http://{}", server.reserved_port.local_addr().unwrap());
     let targets: Vec<_> = servers.iter().map(url).collect();
-    start(&format!(
+    start_gateway_from_yaml(&format!(
         "upstreams: [{{name: up, targets: {targets:?}, {more}}}]\n"
     ))
 }
@@ -67,8 +67,8 @@ async fn no_request_fails_while_any_server_listens() {
         (4, "least_request"),
         (4, "hash:ip"),
     ] {
-        let mut servers: Vec<_> = (0..count).map(|_| RestartableServer::stopped()).collect();
-        let gateway = gateway(
+        let mut servers: Vec<_> = (0..count).map(|_| RestartableServer::new_stopped()).collect();
+        let gateway = start_gateway(
             &servers,
             &format!("balance: '{balance}', ejection: {{failures: 2}}"),
         );
@@ -79,7 +79,7 @@ async fn no_request_fails_while_any_server_listens() {
             }
             for _ in 0..6 {
                 assert_eq!(
-                    with_timeout(gateway.send(POST)).await.status(),
+                    with_timeout(gateway.send_request(POST)).await.status(),
                     200,
                     "{balance} {running:b}"
                 );
@@ -91,10 +91,10 @@ async fn no_request_fails_while_any_server_listens() {
 
 #[tokio::test]
 async fn one_try_means_one_connection_attempt() {
-    let mut servers = [RestartableServer::stopped(), RestartableServer::stopped()];
+    let mut servers = [RestartableServer::new_stopped(), RestartableServer::new_stopped()];
     servers[1].set_running(true).await;
-    let gateway = gateway(&servers, "retries: {tries: 1}");
+    let gateway = start_gateway(&servers, "retries: {tries: 1}");
     for expected in [502, 200] {
-        assert_eq!(with_timeout(gateway.send(POST)).await.status(), expected);
+        assert_eq!(with_timeout(gateway.send_request(POST)).await.status(), expected);
     }
 }

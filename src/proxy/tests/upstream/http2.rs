@@ -19,9 +19,9 @@ type Body = http_body_util::combinators::BoxBody<Bytes, Infallible>;
 /// An HTTP/2 server, by prior knowledge.
 struct Http2Server {
     address: SocketAddr,
-    connections: Arc<AtomicUsize>,
+    connection_count: Arc<AtomicUsize>,
     /// Makes all connections send GOAWAY, and finish their requests in flight.
-    go_away: Arc<Notify>,
+    goaway_trigger: Arc<Notify>,
 }
 
 impl Http2Server {
@@ -33,10 +33,13 @@ impl Http2Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = Self {
             address: listener.local_addr().unwrap(),
-            connections: Arc::new(AtomicUsize::new(0)),
-            go_away: Arc::new(Notify::new()),
+            connection_count: Arc::new(AtomicUsize::new(0)),
+            goaway_trigger: Arc::new(Notify::new()),
         };
-        let (connections, go_away) = (Arc::clone(&server.connections), Arc::clone(&server.go_away));
+        let (connections, go_away) = (
+            Arc::clone(&server.connection_count),
+            Arc::clone(&server.goaway_trigger),
+        );
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 connections.fetch_add(1, SeqCst);
@@ -60,20 +63,20 @@ impl Http2Server {
         server
     }
 
-    fn gateway(&self, more: &str) -> Gateway {
+    fn start_gateway(&self, more: &str) -> Gateway {
         let target = format!("http://{}", self.address);
-        Gateway::start_with(
+        Gateway::start_with_defaults(
             &format!("upstreams:\n  - name: up\n    protocol: h2\n    targets: ['{target}']\n{more}"),
             Arc::new(|| Box::pin(std::future::ready(()))),
         )
     }
 
-    fn connections(&self) -> usize {
-        self.connections.load(SeqCst)
+    fn connection_count(&self) -> usize {
+        self.connection_count.load(SeqCst)
     }
 }
 
-fn text(text: String) -> Response<Body> {
+fn text_response(text: String) -> Response<Body> {
     Response::new(Full::from(text).boxed())
 }
 
@@ -87,28 +90,28 @@ async fn many_requests_share_a_connection_and_are_addressed_as_http2_has_it() {
             // All are in flight at once.
             barrier.wait().await;
             assert!(!request.headers().contains_key("host") && !request.headers().contains_key("connection"));
-            text(request.uri().to_string())
+            text_response(request.uri().to_string())
         }
     })
     .await;
-    let gateway = server.gateway("");
+    let gateway = server.start_gateway("");
     with_timeout(async {
         let mut asking = tokio::task::JoinSet::new();
         for _ in 0..30 {
             let mut client = gateway.connect().await;
             asking.spawn(async move {
                 client.send(GET).await;
-                client.receive().await
+                client.read_message().await
             });
         }
         while let Some(response) = asking.join_next().await {
             let response = response.unwrap();
-            assert_eq!(response.text(), "http://shop.test/a?b");
-            assert_eq!(response.field("via").as_deref(), Some("2 weir"));
+            assert_eq!(response.body_text(), "http://shop.test/a?b");
+            assert_eq!(response.header("via").as_deref(), Some("2 weir"));
         }
     })
     .await;
-    assert_eq!(server.connections(), 1);
+    assert_eq!(server.connection_count(), 1);
     assert_eq!(gateway.metrics().upstreams[0].in_flight, 0);
 }
 
@@ -122,14 +125,14 @@ async fn a_server_that_allows_few_streams_gets_more_connections_up_to_the_bound(
             if counter.fetch_add(1, SeqCst) > 0 {
                 held.acquire().await.unwrap().forget();
             }
-            text("ok".to_owned())
+            text_response("ok".to_owned())
         }
     })
     .await;
-    let gateway = server.gateway("    connections_max: 2\n    pending_timeout: 1m\n");
+    let gateway = server.start_gateway("    connections_max: 2\n    pending_timeout: 1m\n");
     with_timeout(async {
         // The first tells how many streams the server allows.
-        assert_eq!(gateway.send(GET).await.status(), 200);
+        assert_eq!(gateway.send_request(GET).await.status(), 200);
         let mut clients = Vec::new();
         for _ in 0..5 {
             let mut client = gateway.connect().await;
@@ -140,10 +143,10 @@ async fn a_server_that_allows_few_streams_gets_more_connections_up_to_the_bound(
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         // The fifth waits for a stream.
-        assert_eq!((server.connections(), arrived.load(SeqCst)), (2, 5));
+        assert_eq!((server.connection_count(), arrived.load(SeqCst)), (2, 5));
         release.add_permits(5);
         for client in &mut clients {
-            assert_eq!(client.receive().await.status(), 200);
+            assert_eq!(client.read_message().await.status(), 200);
         }
     })
     .await;
@@ -161,7 +164,7 @@ async fn grpc_passes_with_its_trailers_both_over_http2() {
         Response::new(body.boxed())
     })
     .await;
-    let gateway = server.gateway("");
+    let gateway = server.start_gateway("");
     with_timeout(async {
         let mut sender = gateway.connect_http2().await;
         let request = Request::post("http://shop.test/pkg.Service/Method")
@@ -189,8 +192,8 @@ async fn trailers_of_an_http2_server_reach_clients_of_http1() {
         response
     })
     .await;
-    let gateway = server.gateway("");
-    crate::tests::forwarding::messages::assert_trailers(&gateway).await;
+    let gateway = server.start_gateway("");
+    crate::tests::forwarding::messages::assert_client_receives_trailers(&gateway).await;
 }
 
 #[tokio::test]
@@ -200,7 +203,7 @@ async fn health_is_asked_for_over_http2_where_the_upstream_speaks_it() {
     let server = Http2Server::start(100, move |request: Request<Incoming>| {
         let is_well = request.uri().path() != "/health" || well.load(SeqCst) == 1;
         async move {
-            let mut response = text(String::new());
+            let mut response = text_response(String::new());
             *response.status_mut() = if is_well {
                 http::StatusCode::OK
             } else {
@@ -210,7 +213,7 @@ async fn health_is_asked_for_over_http2_where_the_upstream_speaks_it() {
         }
     })
     .await;
-    let gateway = server.gateway("    health: {path: /health, interval: 20ms, unhealthy_after: 1}\n");
+    let gateway = server.start_gateway("    health: {path: /health, interval: 20ms, unhealthy_after: 1}\n");
     let is_healthy = || gateway.metrics().upstreams[0].endpoints[0].is_healthy;
     for expected in [1, 0, 1] {
         is_well.store(expected, SeqCst);
@@ -228,17 +231,19 @@ async fn the_example_of_protocols_takes_grpc_websocket_and_plain_http_at_one_add
         Response::new(body.with_trailers(async move { Some(Ok(trailers)) }).boxed())
     })
     .await;
-    let app = Upstream::spawn(|mut peer, _| async move {
-        let Some(request) = peer.head().await else { return };
-        if request.field("upgrade").is_none() {
+    let app = MockUpstream::spawn(|mut peer, _| async move {
+        let Some(request) = peer.read_head().await else {
+            return;
+        };
+        if request.header("upgrade").is_none() {
             return peer
                 .send("HTTP/1.0 200 OK\r\nContent-Length: 5\r\n\r\nplain")
                 .await;
         }
         peer.send("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n")
             .await;
-        while peer.fill().await {
-            let text = String::from_utf8(std::mem::take(&mut peer.unread)).unwrap();
+        while peer.fill_read_buffer().await {
+            let text = String::from_utf8(std::mem::take(&mut peer.read_buffer)).unwrap();
             peer.send(&text.to_uppercase()).await;
         }
     })
@@ -249,7 +254,7 @@ async fn the_example_of_protocols_takes_grpc_websocket_and_plain_http_at_one_add
         .replace("127.0.0.1:50051", &greeter.address.to_string())
         .replace("100/minute", "1/year")
         .replace("10/minute", "1/year");
-    let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let gateway = Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         let mut sender = gateway.connect_http2().await;
         let mut call = async || {
@@ -274,13 +279,13 @@ async fn the_example_of_protocols_takes_grpc_websocket_and_plain_http_at_one_add
         let open = "GET /chat HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
         let mut socket = gateway.connect().await;
         socket.send(open).await;
-        assert_eq!(socket.head().await.unwrap().status(), 101);
+        assert_eq!(socket.read_head().await.unwrap().status(), 101);
         socket.send("hello").await;
         assert_eq!(socket.read_exact(5).await, b"HELLO");
-        assert_eq!(gateway.send(open).await.status(), 429);
+        assert_eq!(gateway.send_request(open).await.status(), 429);
 
-        let plain = gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
-        assert_eq!((plain.status(), plain.text()), (200, "plain"));
+        let plain = gateway.send_request("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        assert_eq!((plain.status(), plain.body_text()), (200, "plain"));
     })
     .await;
 }
@@ -305,21 +310,21 @@ async fn a_client_that_leaves_cancels_its_stream_and_no_other() {
                 let _told = DropSignal(tell);
                 std::future::pending::<()>().await;
             }
-            text("ok".to_owned())
+            text_response("ok".to_owned())
         }
     })
     .await;
-    let gateway = server.gateway("");
+    let gateway = server.start_gateway("");
     with_timeout(async {
         let mut client = gateway.connect().await;
         client.send("GET /hang HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!(told.recv().await, Some("asked"));
         drop(client);
         assert_eq!(told.recv().await, Some("cancelled"));
-        assert_eq!(gateway.send(GET).await.text(), "ok");
+        assert_eq!(gateway.send_request(GET).await.body_text(), "ok");
     })
     .await;
-    assert_eq!(server.connections(), 1);
+    assert_eq!(server.connection_count(), 1);
 }
 
 #[tokio::test]
@@ -333,24 +338,24 @@ async fn a_server_that_goes_away_finishes_what_it_has_and_gets_no_more_on_that_c
                 tell.notify_one();
                 held.notified().await;
             }
-            text(request.uri().authority().unwrap().to_string())
+            text_response(request.uri().authority().unwrap().to_string())
         }
     })
     .await;
-    let gateway = server.gateway("");
+    let gateway = server.start_gateway("");
     with_timeout(async {
         let mut slow = gateway.connect().await;
         slow.send("GET /hang HTTP/1.1\r\nHost: a\r\n\r\n").await;
         arrived.notified().await;
-        server.go_away.notify_waiters();
+        server.goaway_trigger.notify_waiters();
         // Not even a POST is lost while the connection winds down, or sent on to another host.
-        while server.connections() < 2 {
+        while server.connection_count() < 2 {
             let post = "POST / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 2\r\n\r\nhi";
-            let response = gateway.send(post).await;
-            assert_eq!((response.status(), response.text()), (200, "shop.test"));
+            let response = gateway.send_request(post).await;
+            assert_eq!((response.status(), response.body_text()), (200, "shop.test"));
         }
         release.notify_one();
-        assert_eq!(slow.receive().await.text(), "a");
+        assert_eq!(slow.read_message().await.body_text(), "a");
     })
     .await;
 }
@@ -371,53 +376,65 @@ async fn a_connection_that_went_silent_gets_no_more_requests_until_it_is_heard_a
                     };
                     Response::new(StreamBody::new(futures_util::stream::once(late)).boxed())
                 }
-                _ => text("ok".to_owned()),
+                _ => text_response("ok".to_owned()),
             }
         }
     })
     .await;
-    let gateway = server.gateway("    response_timeout: 200ms\n    idle_timeout: 1m\n");
+    let gateway = server.start_gateway("    response_timeout: 200ms\n    idle_timeout: 1m\n");
     with_timeout(async {
         let hang = "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n";
         // What belongs to the beginning of a connection has been said.
-        assert_eq!(gateway.send(GET).await.text(), "ok");
-        assert_eq!(gateway.send(hang).await.status(), 504);
-        assert_eq!((gateway.send(GET).await.text(), server.connections()), ("ok", 2));
+        assert_eq!(gateway.send_request(GET).await.body_text(), "ok");
+        assert_eq!(gateway.send_request(hang).await.status(), 504);
+        assert_eq!(
+            (
+                gateway.send_request(GET).await.body_text(),
+                server.connection_count()
+            ),
+            ("ok", 2)
+        );
 
         let mut client = gateway.connect().await;
         client.send("GET /stream HTTP/1.1\r\nHost: a\r\n\r\n").await;
-        assert_eq!(client.head().await.unwrap().status(), 200);
-        assert_eq!(gateway.send(hang).await.status(), 504);
+        assert_eq!(client.read_head().await.unwrap().status(), 200);
+        assert_eq!(gateway.send_request(hang).await.status(), 504);
         release.notify_one();
-        assert_eq!(client.chunk().await.as_deref(), Some(&b"late"[..]));
-        assert_eq!((gateway.send(GET).await.text(), server.connections()), ("ok", 2));
+        assert_eq!(client.read_chunk().await.as_deref(), Some(&b"late"[..]));
+        assert_eq!(
+            (
+                gateway.send_request(GET).await.body_text(),
+                server.connection_count()
+            ),
+            ("ok", 2)
+        );
     })
     .await;
 }
 
 /// A server's reaction to a request that it has read.
 #[derive(Clone, Copy)]
-enum Action {
+enum ServerAction {
     /// Answers 200 with the body of the request.
     Echo,
     /// Answers 500.
-    Fail,
+    Respond500,
     /// Resets the request's stream with this reason.
-    Reset(h2::Reason),
+    ResetStream(h2::Reason),
     /// Sends a GOAWAY that marks the request as unprocessed.
     GoAway,
     /// Sends a GOAWAY that marks the request as possibly processed, and closes the connection.
     GoAwayAndClose(h2::Reason),
     /// Closes the connection without a GOAWAY.
-    Close,
+    CloseConnection,
     /// Responds with 408.
-    TimeOut,
+    Respond408,
 }
 
 /// Reads one raw HTTP/2 frame. A real server cannot be made to refuse a request that it has read.
-async fn frame(peer: &mut Peer) -> Option<(u8, u8, u32, Vec<u8>)> {
-    while peer.unread.len() < 9 {
-        peer.fill().await.then_some(())?;
+async fn read_frame(peer: &mut RawConnection) -> Option<(u8, u8, u32, Vec<u8>)> {
+    while peer.read_buffer.len() < 9 {
+        peer.fill_read_buffer().await.then_some(())?;
     }
     let head = peer.read_exact(9).await;
     let number = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | u32::from(*byte));
@@ -425,7 +442,7 @@ async fn frame(peer: &mut Peer) -> Option<(u8, u8, u32, Vec<u8>)> {
     Some((head[3], head[4], number(&head[5..]), payload))
 }
 
-async fn send_frame(peer: &mut Peer, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+async fn send_frame(peer: &mut RawConnection, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
     let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
     let mut frame = length[1..].to_vec();
     frame.extend([kind, flags]);
@@ -436,21 +453,21 @@ async fn send_frame(peer: &mut Peer, kind: u8, flags: u8, stream: u32, payload: 
 
 /// Starts a server that applies one action to each request, in order, and echoes later requests. Also returns its request
 /// count.
-async fn scripted_server(actions: &'static [Action]) -> (Upstream, Arc<AtomicUsize>) {
+async fn scripted_server(actions: &'static [ServerAction]) -> (MockUpstream, Arc<AtomicUsize>) {
     const DATA: u8 = 0;
     const HEADERS: u8 = 1;
-    const RESET: u8 = 3;
+    const RST_STREAM: u8 = 3;
     const SETTINGS: u8 = 4;
     const GO_AWAY: u8 = 7;
     let requests = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&requests);
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let counter = Arc::clone(&counter);
         async move {
             peer.read_until("SM\r\n\r\n").await;
             send_frame(&mut peer, SETTINGS, 0, 0, &[]).await;
             let mut body = Vec::new();
-            while let Some((kind, flags, stream, payload)) = frame(&mut peer).await {
+            while let Some((kind, flags, stream, payload)) = read_frame(&mut peer).await {
                 match kind {
                     SETTINGS if flags == 0 => send_frame(&mut peer, SETTINGS, 1, 0, &[]).await,
                     DATA => body.extend(payload),
@@ -461,23 +478,25 @@ async fn scripted_server(actions: &'static [Action]) -> (Upstream, Arc<AtomicUsi
                 }
                 let body = std::mem::take(&mut body);
                 let action = actions.get(counter.fetch_add(1, SeqCst)).copied();
-                match action.unwrap_or(Action::Echo) {
-                    Action::Echo => {
+                match action.unwrap_or(ServerAction::Echo) {
+                    ServerAction::Echo => {
                         // `:status: 200` is the eighth entry of the static table (RFC 7541, appendix A).
                         send_frame(&mut peer, HEADERS, 4, stream, &[0x88]).await;
                         send_frame(&mut peer, DATA, 1, stream, &body).await;
                     }
-                    Action::Fail => send_frame(&mut peer, HEADERS, 5, stream, &[0x8e]).await,
-                    Action::Reset(reason) => {
-                        send_frame(&mut peer, RESET, 0, stream, &u32::from(reason).to_be_bytes()).await;
+                    ServerAction::Respond500 => send_frame(&mut peer, HEADERS, 5, stream, &[0x8e]).await,
+                    ServerAction::ResetStream(reason) => {
+                        send_frame(&mut peer, RST_STREAM, 0, stream, &u32::from(reason).to_be_bytes()).await;
                     }
-                    Action::GoAway => {
+                    ServerAction::GoAway => {
                         let last = u64::from(stream - 2) << 32;
                         send_frame(&mut peer, GO_AWAY, 0, 0, &last.to_be_bytes()).await;
                     }
-                    Action::Close => return,
-                    Action::TimeOut => send_frame(&mut peer, HEADERS, 5, stream, b"\x08\x03408").await,
-                    Action::GoAwayAndClose(reason) => {
+                    ServerAction::CloseConnection => return,
+                    ServerAction::Respond408 => {
+                        send_frame(&mut peer, HEADERS, 5, stream, b"\x08\x03408").await;
+                    }
+                    ServerAction::GoAwayAndClose(reason) => {
                         let last = u64::from(stream) << 32 | u64::from(u32::from(reason));
                         send_frame(&mut peer, GO_AWAY, 0, 0, &last.to_be_bytes()).await;
                         return;
@@ -492,44 +511,69 @@ async fn scripted_server(actions: &'static [Action]) -> (Upstream, Arc<AtomicUsi
 
 #[tokio::test]
 async fn a_post_is_sent_again_only_if_the_server_says_that_it_did_not_begin_with_it() {
-    const REFUSE: Action = Action::Reset(h2::Reason::REFUSED_STREAM);
+    const REFUSE: ServerAction = ServerAction::ResetStream(h2::Reason::REFUSED_STREAM);
     // The status, how often the server read the request, and over how many connections.
     type Seen = (u16, usize, usize);
-    let table: [(&[Action], &str, Seen); 14] = [
-        (&[Action::Echo, Action::GoAway], "", (200, 2, 2)),
-        (&[Action::Echo, Action::GoAway], "{tries: 1, on: []}", (200, 2, 2)),
+    let table: [(&[ServerAction], &str, Seen); 14] = [
+        (&[ServerAction::Echo, ServerAction::GoAway], "", (200, 2, 2)),
         (
-            &[Action::Echo, Action::GoAway],
+            &[ServerAction::Echo, ServerAction::GoAway],
+            "{tries: 1, on: []}",
+            (200, 2, 2),
+        ),
+        (
+            &[ServerAction::Echo, ServerAction::GoAway],
             "{body_bytes_max: 1}",
             (502, 1, 1),
         ),
         (
-            &[Action::Echo, Action::GoAwayAndClose(h2::Reason::NO_ERROR)],
+            &[
+                ServerAction::Echo,
+                ServerAction::GoAwayAndClose(h2::Reason::NO_ERROR),
+            ],
             "",
             (502, 1, 1),
         ),
         (
-            &[Action::Echo, Action::GoAwayAndClose(h2::Reason::INTERNAL_ERROR)],
+            &[
+                ServerAction::Echo,
+                ServerAction::GoAwayAndClose(h2::Reason::INTERNAL_ERROR),
+            ],
             "",
             (502, 1, 1),
         ),
         (
-            &[Action::Echo, Action::GoAwayAndClose(h2::Reason::REFUSED_STREAM)],
+            &[
+                ServerAction::Echo,
+                ServerAction::GoAwayAndClose(h2::Reason::REFUSED_STREAM),
+            ],
             "",
             (502, 1, 1),
         ),
-        (&[Action::Echo, Action::Close], "", (502, 1, 1)),
-        (&[Action::Echo, Action::TimeOut], "", (408, 1, 1)),
-        (&[Action::Echo, REFUSE], "", (200, 2, 1)),
-        (&[Action::Echo, REFUSE], "{on: []}", (502, 1, 1)),
-        (&[Action::Echo, REFUSE, REFUSE, REFUSE], "{tries: 3}", (502, 3, 1)),
-        (&[Action::Echo, REFUSE], "{body_bytes_max: 1}", (502, 1, 1)),
         (
-            &[Action::Echo, Action::Reset(h2::Reason::CANCEL)],
+            &[ServerAction::Echo, ServerAction::CloseConnection],
             "",
             (502, 1, 1),
         ),
-        (&[Action::Echo, Action::Fail], "{on: [500]}", (500, 1, 1)),
+        (&[ServerAction::Echo, ServerAction::Respond408], "", (408, 1, 1)),
+        (&[ServerAction::Echo, REFUSE], "", (200, 2, 1)),
+        (&[ServerAction::Echo, REFUSE], "{on: []}", (502, 1, 1)),
+        (
+            &[ServerAction::Echo, REFUSE, REFUSE, REFUSE],
+            "{tries: 3}",
+            (502, 3, 1),
+        ),
+        (&[ServerAction::Echo, REFUSE], "{body_bytes_max: 1}", (502, 1, 1)),
+        (
+            &[ServerAction::Echo, ServerAction::ResetStream(h2::Reason::CANCEL)],
+            "",
+            (502, 1, 1),
+        ),
+        (
+            &[ServerAction::Echo, ServerAction::Respond500],
+            "{on: [500]}",
+            (500, 1, 1),
+        ),
     ];
     for (at, (actions, retries, expected)) in table.into_iter().enumerate() {
         let (upstream, requests) = scripted_server(actions).await;
@@ -538,18 +582,18 @@ async fn a_post_is_sent_again_only_if_the_server_says_that_it_did_not_begin_with
             "upstreams:\n  - name: up\n    protocol: h2\n    targets: ['http://{}']\n    retries: {retries}\n",
             upstream.address
         );
-        let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+        let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
         with_timeout(async {
-            assert_eq!(gateway.send(GET).await.status(), 200);
+            assert_eq!(gateway.send_request(GET).await.status(), 200);
             let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi";
-            let response = gateway.send(post).await;
+            let response = gateway.send_request(post).await;
             let seen = (
                 response.status(),
                 requests.load(SeqCst) - 1,
-                upstream.connections(),
+                upstream.connection_count(),
             );
             assert_eq!(seen, expected, "{at}");
-            assert!(response.status() != 200 || response.text() == "hi");
+            assert!(response.status() != 200 || response.body_text() == "hi");
         })
         .await;
     }
@@ -567,19 +611,19 @@ async fn responses_that_their_clients_do_not_take_stop_no_others_of_the_same_con
         Response::new(Full::from(vec![b'x'; bytes]).boxed())
     })
     .await;
-    let gateway = server.gateway("");
+    let gateway = server.start_gateway("");
     with_timeout(async {
         let mut slow = Vec::new();
         for _ in 0..SLOW {
             let mut client = gateway.connect().await;
             client.send("GET /large HTTP/1.1\r\nHost: a\r\n\r\n").await;
-            assert_eq!(client.head().await.unwrap().status(), 200);
+            assert_eq!(client.read_head().await.unwrap().status(), 200);
             slow.push(client);
         }
         for _ in 0..20 {
-            assert_eq!(gateway.send(GET).await.text(), "xx");
+            assert_eq!(gateway.send_request(GET).await.body_text(), "xx");
         }
     })
     .await;
-    assert_eq!(server.connections(), 1);
+    assert_eq!(server.connection_count(), 1);
 }

@@ -6,7 +6,7 @@ use crate::tests::*;
 
 const POST: &str = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi";
 
-fn start(upstream: &Upstream, more: &str) -> Gateway {
+fn start_gateway(upstream: &MockUpstream, more: &str) -> Gateway {
     Gateway::start(upstream.address, more)
 }
 
@@ -21,10 +21,10 @@ async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuratio
         ),
     ] {
         let (closed, mut closes) = mpsc::unbounded_channel();
-        let upstream = Upstream::spawn(move |mut peer, _| {
+        let upstream = MockUpstream::spawn(move |mut peer, _| {
             let closed = closed.clone();
             async move {
-                while peer.head().await.is_some() {
+                while peer.read_head().await.is_some() {
                     peer.send(&format!(
                         "HTTP/1.1 200 OK\r\n{keep_alive}Content-Length: 0\r\n\r\n"
                     ))
@@ -34,10 +34,13 @@ async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuratio
             }
         })
         .await;
-        let gateway = start(&upstream, more);
+        let gateway = start_gateway(&upstream, more);
         with_timeout(async {
             assert_eq!(
-                gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
+                gateway
+                    .send_request("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+                    .await
+                    .status(),
                 200
             );
             // Without either, it would take 50 s.
@@ -49,22 +52,22 @@ async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuratio
 
 #[tokio::test]
 async fn a_connection_that_its_server_is_about_to_end_carries_no_other_request() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while peer.head().await.is_some() {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while peer.read_head().await.is_some() {
             peer.read_exact(2).await;
             peer.send("HTTP/1.1 200 OK\r\nKeep-Alive: timeout=0\r\nContent-Length: 0\r\n\r\n")
                 .await;
         }
     })
     .await;
-    let gateway = start(&upstream, "");
+    let gateway = start_gateway(&upstream, "");
     with_timeout(async {
         for _ in 0..3 {
-            assert_eq!(gateway.send(POST).await.status(), 200);
+            assert_eq!(gateway.send_request(POST).await.status(), 200);
         }
     })
     .await;
-    assert_eq!(upstream.connections(), 3);
+    assert_eq!(upstream.connection_count(), 3);
 }
 
 const RESPONSE_408: &str =
@@ -93,11 +96,11 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
         {
             let count = Arc::new(AtomicUsize::new(0));
             let counter = Arc::clone(&count);
-            let upstream = Upstream::spawn(move |mut peer, _| {
+            let upstream = MockUpstream::spawn(move |mut peer, _| {
                 let counter = Arc::clone(&counter);
                 async move {
                     peer.stream.set_nodelay(true).unwrap();
-                    while peer.head().await.is_some() {
+                    while peer.read_head().await.is_some() {
                         peer.read_exact(2).await;
                         if counter.fetch_add(1, SeqCst) == 1 {
                             let linger = resets.then_some(Duration::ZERO);
@@ -109,9 +112,9 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
                 }
             })
             .await;
-            let gateway = start(&upstream, "    retries: {on: [reset, 503]}\n");
-            assert_eq!(with_timeout(gateway.send(POST)).await.status(), 200);
-            let response = with_timeout(gateway.send(&POST.replace("POST", method))).await;
+            let gateway = start_gateway(&upstream, "    retries: {on: [reset, 503]}\n");
+            assert_eq!(with_timeout(gateway.send_request(POST)).await.status(), 200);
+            let response = with_timeout(gateway.send_request(&POST.replace("POST", method))).await;
             let expected = if method == "PUT" && is_retried {
                 (200, 2)
             } else {
@@ -119,7 +122,7 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
             };
             let found = (response.status(), count.load(SeqCst) - 1);
             assert_eq!(found, expected, "{method}, {last:?}, reset: {resets}");
-            assert!(response.status() != 408 || response.text() == "late");
+            assert!(response.status() != 408 || response.body_text() == "late");
         }
     }
 }
@@ -130,22 +133,22 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
 async fn a_post_that_crosses_the_end_of_an_idle_connection_is_repeated_and_received_once() {
     for last in [RESPONSE_408, ""] {
         let (idle, mut connections) = mpsc::unbounded_channel();
-        let upstream = Upstream::spawn(move |mut peer, _| {
+        let upstream = MockUpstream::spawn(move |mut peer, _| {
             let idle = idle.clone();
             async move {
-                let request = peer.receive().await;
+                let request = peer.read_message().await;
                 peer.send(&format!(
                     "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}",
-                    request.text()
+                    request.body_text()
                 ))
                 .await;
                 idle.send(peer).unwrap();
             }
         })
         .await;
-        let gateway = start(&upstream, "");
+        let gateway = start_gateway(&upstream, "");
         with_timeout(async {
-            assert_eq!(gateway.send(POST).await.status(), 200);
+            assert_eq!(gateway.send_request(POST).await.status(), 200);
             let mut server = connections.recv().await.unwrap();
             let drop_all = socket2::SockFilter::new((libc::BPF_RET | libc::BPF_K) as u16, 0, 0, 0);
             socket2::SockRef::from(&server.stream)
@@ -164,12 +167,15 @@ async fn a_post_that_crosses_the_end_of_an_idle_connection_is_repeated_and_recei
             .await;
             server.send(last).await;
             server.stream.shutdown().await.unwrap();
-            let response = client.receive().await;
-            assert_eq!((response.status(), response.text()), (200, "hi"), "{last:?}");
+            let response = client.read_message().await;
+            assert_eq!((response.status(), response.body_text()), (200, "hi"), "{last:?}");
         })
         .await;
         assert_eq!(
-            (upstream.connections(), gateway.metrics().upstreams[0].retries),
+            (
+                upstream.connection_count(),
+                gateway.metrics().upstreams[0].retries
+            ),
             (2, 0)
         );
     }

@@ -4,11 +4,11 @@ use crate::tests::*;
 
 /// Starts a server that responds with the name of the user who signed in on the connection, and attributes all later requests
 /// on it to that user.
-async fn ntlm_server() -> Upstream {
-    Upstream::spawn(|mut peer, _| async move {
+async fn ntlm_server() -> MockUpstream {
+    MockUpstream::spawn(|mut peer, _| async move {
         let mut user = None;
-        while let Some(request) = peer.head().await {
-            let token = request.field("authorization");
+        while let Some(request) = peer.read_head().await {
+            let token = request.header("authorization");
             // The first message of a handshake is answered by a challenge.
             let is_first = token.as_deref() == Some("NTLM hello");
             if !is_first && let Some(token) = token {
@@ -30,12 +30,12 @@ async fn ntlm_server() -> Upstream {
     .await
 }
 
-async fn send_with_auth(client: &mut Peer, authorization: &str) -> (u16, String) {
+async fn send_with_auth(client: &mut RawConnection, authorization: &str) -> (u16, String) {
     client
         .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{authorization}\r\n"))
         .await;
-    let response = client.receive().await;
-    (response.status(), response.text().to_owned())
+    let response = client.read_message().await;
+    (response.status(), response.body_text().to_owned())
 }
 
 #[tokio::test]
@@ -84,5 +84,5 @@ async fn the_messages_of_a_handshake_go_over_one_connection() {
         }
     })
     .await;
-    assert_eq!(upstream.connections(), 3);
+    assert_eq!(upstream.connection_count(), 3);
 }

@@ -6,23 +6,23 @@ use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-fn start(yaml: &str) -> Gateway {
-    Gateway::start_with(yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+fn start_gateway(yaml: &str) -> Gateway {
+    Gateway::start_with_defaults(yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
-fn start_with_upstream(upstream: &Upstream, more: &str) -> Gateway {
+fn start_with_upstream(upstream: &MockUpstream, more: &str) -> Gateway {
     let target = format!("http://{}", upstream.address);
-    start(&format!(
+    start_gateway(&format!(
         "upstreams:\n  - name: up\n    targets: ['{target}']\n{more}"
     ))
 }
 
 /// Starts an upstream that aborts its first `count` connections after a complete request, and echoes bodies on the others.
-async fn flaky_upstream(count: usize) -> Upstream {
-    Upstream::spawn(move |mut peer, number| async move {
-        while let Some(request) = peer.head().await {
+async fn flaky_upstream(count: usize) -> MockUpstream {
+    MockUpstream::spawn(move |mut peer, number| async move {
+        while let Some(request) = peer.read_head().await {
             let length = request
-                .field("content-length")
+                .header("content-length")
                 .map_or(0, |length| length.parse().unwrap());
             let body = peer.read_exact(length).await;
             if number < count {
@@ -45,12 +45,12 @@ async fn an_idempotent_request_is_sent_again_when_its_connection_breaks_and_a_po
     let gateway = start_with_upstream(&upstream, "");
     with_timeout(async {
         let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
-        assert_eq!(gateway.send(post).await.status(), 502);
-        assert_eq!(upstream.connections(), 1);
-        assert_eq!(gateway.send(GET).await.status(), 200);
+        assert_eq!(gateway.send_request(post).await.status(), 502);
+        assert_eq!(upstream.connection_count(), 1);
+        assert_eq!(gateway.send_request(GET).await.status(), 200);
     })
     .await;
-    assert_eq!(upstream.connections(), 3);
+    assert_eq!(upstream.connection_count(), 3);
     assert_eq!(gateway.metrics().upstreams[0].retries, 1);
 }
 
@@ -63,8 +63,8 @@ async fn tries_are_bounded_and_can_be_switched_off() {
     ] {
         let upstream = flaky_upstream(usize::MAX).await;
         let gateway = start_with_upstream(&upstream, retries);
-        assert_eq!(with_timeout(gateway.send(GET)).await.status(), 502);
-        assert_eq!(upstream.connections(), connections, "{retries}");
+        assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 502);
+        assert_eq!(upstream.connection_count(), connections, "{retries}");
         assert_eq!(gateway.metrics().upstreams[0].failures.iter().sum::<u64>(), 1);
     }
 }
@@ -74,10 +74,10 @@ async fn a_request_that_breaks_every_connection_is_sent_once_per_try_and_once_fo
     const IDLE: usize = 8;
     let (together, killed) = (Arc::new(Barrier::new(IDLE)), Arc::new(AtomicUsize::new(0)));
     let (barrier, counter) = (Arc::clone(&together), Arc::clone(&killed));
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let (barrier, counter) = (Arc::clone(&barrier), Arc::clone(&counter));
         async move {
-            while let Some(request) = peer.head().await {
+            while let Some(request) = peer.read_head().await {
                 if request.head.contains("/kill") {
                     counter.fetch_add(1, SeqCst);
                     return;
@@ -95,11 +95,13 @@ async fn a_request_that_breaks_every_connection_is_sent_once_per_try_and_once_fo
             let mut client = gateway.connect().await;
             asking.spawn(async move {
                 client.send(GET).await;
-                client.receive().await.status()
+                client.read_message().await.status()
             });
         }
         assert_eq!(asking.join_all().await, [200; IDLE]);
-        let response = gateway.send("GET /kill HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        let response = gateway
+            .send_request("GET /kill HTTP/1.1\r\nHost: a\r\n\r\n")
+            .await;
         assert_eq!((response.status(), killed.load(SeqCst)), (502, 4));
     })
     .await;
@@ -107,8 +109,8 @@ async fn a_request_that_breaks_every_connection_is_sent_once_per_try_and_once_fo
 
 #[tokio::test]
 async fn an_upload_that_is_refused_early_gets_its_answer_though_the_server_reads_no_more() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        if peer.head().await.is_some() {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        if peer.read_head().await.is_some() {
             let head = "HTTP/1.1 413 Content Too Large\r\nConnection: close\r\nContent-Length: 9\r\n\r\n";
             peer.send(&format!("{head}too large")).await;
         }
@@ -122,8 +124,8 @@ async fn an_upload_that_is_refused_early_gets_its_answer_though_the_server_reads
             let mut client = gateway.connect().await;
             let head = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n";
             client.send(&format!("{head}{sent}")).await;
-            let response = client.receive().await;
-            assert_eq!((response.status(), response.text()), (413, "too large"));
+            let response = client.read_message().await;
+            assert_eq!((response.status(), response.body_text()), (413, "too large"));
         }
     })
     .await;
@@ -139,29 +141,32 @@ async fn a_small_body_is_sent_again_whole_and_a_larger_one_is_not() {
         format!("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n{body}")
     };
     with_timeout(async {
-        let response = gateway.send(&put("hello")).await;
-        assert_eq!((response.status(), response.text()), (200, "hello"));
+        let response = gateway.send_request(&put("hello")).await;
+        assert_eq!((response.status(), response.body_text()), (200, "hello"));
     })
     .await;
     let upstream = flaky_upstream(1).await;
     let gateway = start_with_upstream(&upstream, "    retries: {body_bytes_max: 5}\n");
-    assert_eq!(with_timeout(gateway.send(&put("hello!"))).await.status(), 502);
-    assert_eq!(upstream.connections(), 1);
+    assert_eq!(
+        with_timeout(gateway.send_request(&put("hello!"))).await.status(),
+        502
+    );
+    assert_eq!(upstream.connection_count(), 1);
 }
 
 #[tokio::test]
 async fn any_request_goes_on_to_the_next_server_when_one_cannot_be_reached() {
-    let refusing = closed_address().await;
+    let refusing = closed_port_address().await;
     let upstream = flaky_upstream(0).await;
     let targets = format!("['http://{refusing}', 'http://{}']", upstream.address);
-    let gateway = start(&format!("upstreams:\n  - name: up\n    targets: {targets}\n"));
+    let gateway = start_gateway(&format!("upstreams:\n  - name: up\n    targets: {targets}\n"));
     with_timeout(async {
         for _ in 0..4 {
             let post =
                 "POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
             let mut client = gateway.connect().await;
             client.send(&format!("{post}5\r\nhello\r\n0\r\n\r\n")).await;
-            assert_eq!(client.head().await.unwrap().status(), 200);
+            assert_eq!(client.read_head().await.unwrap().status(), 200);
         }
     })
     .await;
@@ -170,8 +175,8 @@ async fn any_request_goes_on_to_the_next_server_when_one_cannot_be_reached() {
 #[tokio::test]
 async fn a_status_that_the_configuration_names_is_tried_elsewhere_and_the_last_answer_passes() {
     let answering = |status: &'static str| {
-        Upstream::spawn(move |mut peer, _| async move {
-            while peer.head().await.is_some() {
+        MockUpstream::spawn(move |mut peer, _| async move {
+            while peer.read_head().await.is_some() {
                 peer.send(&format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n"))
                     .await;
             }
@@ -180,16 +185,16 @@ async fn a_status_that_the_configuration_names_is_tried_elsewhere_and_the_last_a
     let (bad, good) = (answering("503 Down").await, answering("200 OK").await);
     let more = "    retries: {on: [503]}\n    ejection: {failures: 0}\n";
     let targets = format!("['http://{}', 'http://{}']", bad.address, good.address);
-    let gateway = start(&format!(
+    let gateway = start_gateway(&format!(
         "upstreams:\n  - name: up\n    targets: {targets}\n{more}"
     ));
     with_timeout(async {
         for _ in 0..4 {
-            assert_eq!(gateway.send(GET).await.status(), 200);
+            assert_eq!(gateway.send_request(GET).await.status(), 200);
         }
         assert!(gateway.metrics().upstreams[0].retries >= 2);
         let alone = start_with_upstream(&bad, more);
-        assert_eq!(alone.send(GET).await.status(), 503);
+        assert_eq!(alone.send_request(GET).await.status(), 503);
         assert_eq!(alone.metrics().upstreams[0].retries, 2);
         // A connection whose response was read to its end is used again.
         assert_eq!(alone.metrics().upstream_connections, 1);
@@ -199,8 +204,8 @@ async fn a_status_that_the_configuration_names_is_tried_elsewhere_and_the_last_a
 
 #[tokio::test]
 async fn an_early_answer_that_is_not_tried_elsewhere_after_all_arrives_whole() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        peer.head().await.unwrap();
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        peer.read_head().await.unwrap();
         peer.read_exact(5).await;
         let head = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 10\r\n\r\n";
         peer.send(&format!("{head}hello")).await;
@@ -215,18 +220,18 @@ async fn an_early_answer_that_is_not_tried_elsewhere_after_all_arrives_whole() {
         client
             .send("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\n01234")
             .await;
-        assert_eq!(client.head().await.unwrap().status(), 503);
+        assert_eq!(client.read_head().await.unwrap().status(), 503);
         client.send("56789").await;
         assert_eq!(client.read_exact(10).await, b"helloworld");
     })
     .await;
-    assert_eq!(upstream.connections(), 1);
+    assert_eq!(upstream.connection_count(), 1);
 }
 
 #[tokio::test]
 async fn a_server_has_all_of_its_time_however_long_a_request_waited_for_its_connection() {
-    let upstream = Upstream::spawn(|mut peer, _| async move {
-        while peer.head().await.is_some() {
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        while peer.read_head().await.is_some() {
             tokio::time::sleep(Duration::from_secs(2)).await;
             peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
         }
@@ -239,11 +244,11 @@ async fn a_server_has_all_of_its_time_however_long_a_request_waited_for_its_conn
     with_timeout(async {
         let mut first = gateway.connect().await;
         first.send("GET /first HTTP/1.1\r\nHost: a\r\n\r\n").await;
-        while upstream.connections() < 1 {
+        while upstream.connection_count() < 1 {
             tokio::task::yield_now().await;
         }
-        assert_eq!(gateway.send(GET).await.status(), 200);
-        assert_eq!(first.receive().await.status(), 200);
+        assert_eq!(gateway.send_request(GET).await.status(), 200);
+        assert_eq!(first.read_message().await.status(), 200);
     })
     .await;
 }
@@ -253,10 +258,10 @@ async fn the_budget_bounds_retries_when_everything_fails_at_once() {
     const CLIENTS: usize = 20;
     let (all_there, refused) = (Arc::new(Barrier::new(CLIENTS)), Arc::new(Semaphore::new(0)));
     let (barrier, told) = (Arc::clone(&all_there), Arc::clone(&refused));
-    let upstream = Upstream::spawn(move |mut peer, number| {
+    let upstream = MockUpstream::spawn(move |mut peer, number| {
         let (barrier, told) = (Arc::clone(&barrier), Arc::clone(&told));
         async move {
-            peer.head().await;
+            peer.read_head().await;
             if number < CLIENTS {
                 barrier.wait().await;
             } else if number < CLIENTS + 2 {
@@ -277,7 +282,7 @@ async fn the_budget_bounds_retries_when_everything_fails_at_once() {
             let ended = ended.clone();
             asking.spawn(async move {
                 client.send(GET).await;
-                ended.send(client.receive().await.status()).unwrap();
+                ended.send(client.read_message().await.status()).unwrap();
             });
         }
         // Two may try again, a tenth of those in flight. The others are told at once.
@@ -295,7 +300,7 @@ async fn the_budget_bounds_retries_when_everything_fails_at_once() {
         }
     })
     .await;
-    assert_eq!(upstream.connections(), CLIENTS + 4);
+    assert_eq!(upstream.connection_count(), CLIENTS + 4);
 }
 
 #[tokio::test]
@@ -313,42 +318,42 @@ async fn a_server_that_does_not_accept_connections_is_given_up() {
     {
         queued.push(stream);
     }
-    let gateway = start(&format!(
+    let gateway = start_gateway(&format!(
         "upstreams:\n  - name: up\n    targets: ['http://{address}']\n    connect_timeout: 100ms\n"
     ));
-    let response = with_timeout(gateway.send(GET)).await;
+    let response = with_timeout(gateway.send_request(GET)).await;
     assert_eq!(response.status(), 504);
-    assert_eq!(response.json()["message"], "upstream connect timeout");
+    assert_eq!(response.body_json()["message"], "upstream connect timeout");
 }
 
 #[tokio::test]
 async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_response_began() {
-    let upstream = Upstream::spawn(|mut peer, number| async move {
-        peer.head().await;
+    let upstream = MockUpstream::spawn(|mut peer, number| async move {
+        peer.read_head().await;
         if number > 0 {
             peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
                 .await;
             // Never silent for long, and never done.
-            while tokio::time::timeout(Duration::from_millis(20), peer.fill())
+            while tokio::time::timeout(Duration::from_millis(20), peer.fill_read_buffer())
                 .await
                 .is_err()
             {
                 peer.send("1\r\nx\r\n").await;
             }
         }
-        peer.fill().await;
+        peer.fill_read_buffer().await;
     })
     .await;
     let gateway = start_with_upstream(&upstream, "    total_timeout: 300ms\n");
     with_timeout(async {
-        let response = gateway.send(GET).await;
+        let response = gateway.send_request(GET).await;
         assert_eq!(response.status(), 504);
-        assert_eq!(response.json()["message"], "total request timeout exceeded");
+        assert_eq!(response.body_json()["message"], "total request timeout exceeded");
         let mut client = gateway.connect().await;
         client.send(GET).await;
-        assert_eq!(client.head().await.unwrap().status(), 200);
-        while client.fill().await {}
-        assert!(!client.unread.ends_with(b"0\r\n\r\n"));
+        assert_eq!(client.read_head().await.unwrap().status(), 200);
+        while client.fill_read_buffer().await {}
+        assert!(!client.read_buffer.ends_with(b"0\r\n\r\n"));
     })
     .await;
     let failures = gateway.metrics().upstreams[0].failures;
@@ -365,13 +370,13 @@ async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_r
 #[tokio::test]
 async fn a_response_that_stands_still_is_broken_off_and_its_connection_closed() {
     let (closed, mut closes) = tokio::sync::mpsc::unbounded_channel();
-    let upstream = Upstream::spawn(move |mut peer, _| {
+    let upstream = MockUpstream::spawn(move |mut peer, _| {
         let closed = closed.clone();
         async move {
-            peer.head().await;
+            peer.read_head().await;
             peer.send("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf")
                 .await;
-            assert!(peer.is_at_end().await);
+            assert!(peer.is_at_eof().await);
             closed.send(()).unwrap();
         }
     })
@@ -380,9 +385,9 @@ async fn a_response_that_stands_still_is_broken_off_and_its_connection_closed() 
     with_timeout(async {
         let mut client = gateway.connect().await;
         client.send(GET).await;
-        client.head().await.unwrap();
+        client.read_head().await.unwrap();
         assert_eq!(client.read_exact(4).await, b"half");
-        assert!(client.is_at_end().await);
+        assert!(client.is_at_eof().await);
         assert_eq!(closes.recv().await, Some(()));
     })
     .await;

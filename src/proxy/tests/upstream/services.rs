@@ -3,7 +3,7 @@
 use tokio::sync::Notify;
 use weir_config::{HostInfo, Layer};
 
-use super::load_balancing::Server;
+use super::load_balancing::NamedUpstream;
 use crate::tests::*;
 use crate::upstream::discovery::services::ServiceAddresses;
 
@@ -11,47 +11,50 @@ const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const SERVICE: &str = "service:shop/cart:80";
 
 /// Starts a gateway for the service, and returns it with the sender of the service's addresses.
-fn service_gateway() -> (Gateway, watch::Sender<ServiceAddresses>) {
+fn start_service_gateway() -> (Gateway, watch::Sender<ServiceAddresses>) {
     let yaml = format!("upstreams:\n  - {{name: cart, targets: '{SERVICE}', connect_timeout: 5m}}\n");
-    let layer = Layer::from_yaml("test", &with_defaults(&yaml)).unwrap();
+    let layer = Layer::from_yaml("test", &add_default_settings(&yaml)).unwrap();
     let surroundings = HostInfo {
         services: true,
         ..HostInfo::default()
     };
     let config = Config::resolve(layer, &surroundings).unwrap_or_else(|errors| panic!("{errors}"));
     let (said, addresses) = watch::channel(ServiceAddresses::new());
-    let shared = build_shared_from(config, Arc::new(|| Box::pin(std::future::ready(()))));
-    (Gateway::serve(shared.with_services(addresses)), said)
+    let shared = proxy_shared_from_config(config, Arc::new(|| Box::pin(std::future::ready(()))));
+    (Gateway::start_from_shared(shared.with_services(addresses)), said)
 }
 
-fn service_at(addresses: &[SocketAddr]) -> ServiceAddresses {
+fn service_addresses(addresses: &[SocketAddr]) -> ServiceAddresses {
     ServiceAddresses::from([(SERVICE.to_owned(), addresses.to_vec())])
 }
 
 #[tokio::test]
 async fn a_service_is_where_it_is_said_to_be_and_nowhere_is_a_503_at_once() {
-    let (first, second) = (Server::start("first").await, Server::start("second").await);
-    let (gateway, said) = service_gateway();
+    let (first, second) = (
+        NamedUpstream::start("first").await,
+        NamedUpstream::start("second").await,
+    );
+    let (gateway, said) = start_service_gateway();
     with_timeout(async {
-        assert_eq!(gateway.send(GET).await.status(), 503);
+        assert_eq!(gateway.send_request(GET).await.status(), 503);
         for server in [&first, &second] {
             let address = server.upstream.address;
-            said.send_replace(service_at(&[address]));
+            said.send_replace(service_addresses(&[address]));
             let name = format!("{SERVICE} ({address})");
             eventually("it is known", async || {
                 let endpoints = gateway.metrics().upstreams.remove(0).endpoints;
                 endpoints.len() == 1 && endpoints[0].name == name
             })
             .await;
-            assert_eq!(gateway.send(GET).await.status(), 200);
-            assert_eq!(server.requests(), 1);
+            assert_eq!(gateway.send_request(GET).await.status(), 200);
+            assert_eq!(server.request_count(), 1);
         }
         said.send_replace(ServiceAddresses::new());
         eventually("it is gone", async || {
             gateway.metrics().upstreams[0].endpoints.is_empty()
         })
         .await;
-        assert_eq!(gateway.send(GET).await.status(), 503);
+        assert_eq!(gateway.send_request(GET).await.status(), 503);
     })
     .await;
 }
@@ -60,10 +63,10 @@ async fn a_service_is_where_it_is_said_to_be_and_nowhere_is_a_503_at_once() {
 async fn what_is_in_flight_to_a_pod_that_goes_finishes() {
     let (asked, released) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let (tells, waits) = (Arc::clone(&asked), Arc::clone(&released));
-    let pod = Upstream::spawn(move |mut peer, _| {
+    let pod = MockUpstream::spawn(move |mut peer, _| {
         let (tells, waits) = (Arc::clone(&tells), Arc::clone(&waits));
         async move {
-            peer.head().await.unwrap();
+            peer.read_head().await.unwrap();
             tells.notify_one();
             waits.notified().await;
             peer.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlast")
@@ -71,8 +74,8 @@ async fn what_is_in_flight_to_a_pod_that_goes_finishes() {
         }
     })
     .await;
-    let (gateway, said) = service_gateway();
-    said.send_replace(service_at(&[pod.address]));
+    let (gateway, said) = start_service_gateway();
+    said.send_replace(service_addresses(&[pod.address]));
     with_timeout(async {
         eventually("it is known", async || {
             !gateway.metrics().upstreams[0].endpoints.is_empty()
@@ -86,9 +89,9 @@ async fn what_is_in_flight_to_a_pod_that_goes_finishes() {
             gateway.metrics().upstreams[0].endpoints.is_empty()
         })
         .await;
-        assert_eq!(gateway.send(GET).await.status(), 503);
+        assert_eq!(gateway.send_request(GET).await.status(), 503);
         released.notify_one();
-        assert_eq!(client.receive().await.text(), "last");
+        assert_eq!(client.read_message().await.body_text(), "last");
     })
     .await;
 }

@@ -7,15 +7,17 @@ use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use crate::telemetry::metrics::labels::{ReloadOutcome, UpstreamFailure};
-use crate::tests::downstream::tls::{CertAndKey, ONE_CERT, TestCa, replace, tls_gateway};
+use crate::tests::downstream::tls::{
+    CertAndKey, SINGLE_CERT_YAML, TestCa, replace_file_atomically, start_tls_gateway,
+};
 use crate::tests::*;
 
 const GET: &str = "GET /x HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 
 /// Starts a gateway in front of `server`, with the upstream settings `more`, in which `FOLDER` stands for the CA's directory.
-fn gateway_for(server: SocketAddr, authority: &TestCa, more: &str) -> Gateway {
+fn start_gateway(server: SocketAddr, authority: &TestCa, more: &str) -> Gateway {
     let more = more.replace("FOLDER", &authority.folder.path().display().to_string());
-    Gateway::start_with(
+    Gateway::start_with_defaults(
         &format!("upstreams:\n  - {{name: up, targets: ['https://{server}'], {more}}}\n"),
         Arc::new(|| Box::pin(std::future::ready(()))),
     )
@@ -24,8 +26,8 @@ fn gateway_for(server: SocketAddr, authority: &TestCa, more: &str) -> Gateway {
 #[tokio::test]
 async fn a_server_has_to_prove_its_name_unless_it_is_said_that_anybody_is_believed() {
     let (authority, stranger) = (TestCa::new(), TestCa::new());
-    authority.install("a", &["a.test"]);
-    let (server, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
+    authority.issue_to_files("a", &["a.test"]);
+    let (server, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
     let table = [
         (
             "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}",
@@ -47,8 +49,12 @@ async fn a_server_has_to_prove_its_name_unless_it_is_said_that_anybody_is_believ
         ("tls: {insecure_accept_any_certificate: true}", &stranger, 200),
     ];
     for (tls, authority, status) in table {
-        let gateway = gateway_for(server.address(), authority, tls);
-        assert_eq!(with_timeout(gateway.send(GET)).await.status(), status, "{tls}");
+        let gateway = start_gateway(server.address(), authority, tls);
+        assert_eq!(
+            with_timeout(gateway.send_request(GET)).await.status(),
+            status,
+            "{tls}"
+        );
         let failures = gateway.metrics().upstreams[0].failures;
         let expected = u64::from(status == 502);
         assert_eq!(
@@ -62,7 +68,10 @@ async fn a_server_has_to_prove_its_name_unless_it_is_said_that_anybody_is_believ
 #[tokio::test]
 async fn servers_that_speak_one_version_of_tls_alone_are_reached() {
     let authority = TestCa::new();
-    let CertAndKey { cert, key } = authority.issue(&["a.test"]);
+    let CertAndKey {
+        cert_pem: cert,
+        key_pem: key,
+    } = authority.issue(&["a.test"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
     for version in [&TLS12, &TLS13] {
@@ -73,39 +82,43 @@ async fn servers_that_speak_one_version_of_tls_alone_are_reached() {
             .with_single_cert(chain.clone(), key.clone_key())
             .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(config));
-        let server = Upstream::spawn(move |peer, _| {
+        let server = MockUpstream::spawn(move |peer, _| {
             let accepting = acceptor.accept(peer.stream);
             async move {
-                let mut peer = Peer::new(accepting.await.unwrap());
-                while peer.head().await.is_some() {
+                let mut peer = RawConnection::new(accepting.await.unwrap());
+                while peer.read_head().await.is_some() {
                     peer.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
                 }
             }
         })
         .await;
         let trust = "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
-        let gateway = gateway_for(server.address, &authority, trust);
-        assert_eq!(with_timeout(gateway.send(GET)).await.text(), "ok", "{version:?}");
+        let gateway = start_gateway(server.address, &authority, trust);
+        assert_eq!(
+            with_timeout(gateway.send_request(GET)).await.body_text(),
+            "ok",
+            "{version:?}"
+        );
     }
 }
 
 #[tokio::test]
 async fn the_protocol_is_what_both_ends_agree_on() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    let (server, _upstream) = tls_gateway(&authority, ONE_CERT, "request_via: true").await;
+    authority.issue_to_files("a", &["a.test"]);
+    let (server, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "request_via: true").await;
     for (protocol, via) in [("http1", "1.1 weir"), ("h2", "2 weir"), ("auto", "2 weir")] {
         let tls = "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
-        let gateway = gateway_for(
+        let gateway = start_gateway(
             server.address(),
             &authority,
             &format!("protocol: {protocol}, {tls}"),
         );
         with_timeout(async {
             for _ in 0..3 {
-                let response = gateway.send(GET).await;
+                let response = gateway.send_request(GET).await;
                 // What the second gateway says of how it was asked, as its own server saw it.
-                let seen = response.text().to_ascii_lowercase();
+                let seen = response.body_text().to_ascii_lowercase();
                 assert!(seen.contains(&format!("via: {via}\r\n")), "{protocol}: {seen}");
                 assert!(seen.contains("host: shop.test\r\n"), "{protocol}: {seen}");
             }
@@ -118,17 +131,18 @@ async fn the_protocol_is_what_both_ends_agree_on() {
 #[tokio::test]
 async fn a_server_that_asks_for_a_certificate_is_shown_the_one_that_is_configured() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    authority.install("gateway", &["gateway.test"]);
+    authority.issue_to_files("a", &["a.test"]);
+    authority.issue_to_files("gateway", &["gateway.test"]);
     let client_ca = "client_ca: FOLDER/ca.pem, client_auth: required";
-    let (server, _upstream) = tls_gateway(&authority, &format!("{ONE_CERT}, {client_ca}"), "").await;
+    let (server, _upstream) =
+        start_tls_gateway(&authority, &format!("{SINGLE_CERT_YAML}, {client_ca}"), "").await;
     let trust = "ca_file: FOLDER/ca.pem, server_name: a.test";
     let own = "certificate: FOLDER/gateway.pem, key: FOLDER/gateway.key";
     with_timeout(async {
-        let stranger = gateway_for(server.address(), &authority, &format!("tls: {{{trust}}}"));
-        assert_eq!(stranger.send(GET).await.status(), 502);
-        let known = gateway_for(server.address(), &authority, &format!("tls: {{{trust}, {own}}}"));
-        assert_eq!(known.send(GET).await.status(), 200);
+        let stranger = start_gateway(server.address(), &authority, &format!("tls: {{{trust}}}"));
+        assert_eq!(stranger.send_request(GET).await.status(), 502);
+        let known = start_gateway(server.address(), &authority, &format!("tls: {{{trust}, {own}}}"));
+        assert_eq!(known.send_request(GET).await.status(), 200);
     })
     .await;
 }
@@ -137,44 +151,49 @@ async fn a_server_that_asks_for_a_certificate_is_shown_the_one_that_is_configure
 async fn the_example_reaches_a_server_that_wants_to_know_the_gateway() {
     const EXAMPLE: &str = include_str!("../../../../docs/examples/secure-upstream.yaml");
     let authority = TestCa::new();
-    authority.install("a", &["api.partner.example"]);
-    authority.install("gateway", &["gateway.test"]);
-    std::fs::copy(authority.path("ca.pem"), authority.path("partner-ca.pem")).unwrap();
+    authority.issue_to_files("a", &["api.partner.example"]);
+    authority.issue_to_files("gateway", &["gateway.test"]);
+    std::fs::copy(
+        authority.file_path("ca.pem"),
+        authority.file_path("partner-ca.pem"),
+    )
+    .unwrap();
     let client_ca = "client_ca: FOLDER/ca.pem, client_auth: required";
-    let (server, _upstream) = tls_gateway(&authority, &format!("{ONE_CERT}, {client_ca}"), "").await;
+    let (server, _upstream) =
+        start_tls_gateway(&authority, &format!("{SINGLE_CERT_YAML}, {client_ca}"), "").await;
     let yaml = EXAMPLE
         .replace("/etc/weir/tls", &authority.folder.path().display().to_string())
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9443", &server.address().to_string());
-    let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    let response = with_timeout(gateway.send(GET)).await;
-    assert_eq!(response.status(), 200, "{}", response.text());
-    let seen = response.text().to_ascii_lowercase();
+    let gateway = Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let response = with_timeout(gateway.send_request(GET)).await;
+    assert_eq!(response.status(), 200, "{}", response.body_text());
+    let seen = response.body_text().to_ascii_lowercase();
     assert!(seen.contains("host: api.partner.example\r\n"), "{seen}");
 }
 
 #[tokio::test]
 async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
     let authority = TestCa::new();
-    authority.install("a", &["a.test"]);
-    let upstream = Upstream::spawn(|mut peer, _| async move {
+    authority.issue_to_files("a", &["a.test"]);
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
         let head = "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
-        peer.head().await.unwrap();
+        peer.read_head().await.unwrap();
         peer.send(head).await;
-        while peer.fill().await {
-            let text = String::from_utf8(std::mem::take(&mut peer.unread)).unwrap();
+        while peer.fill_read_buffer().await {
+            let text = String::from_utf8(std::mem::take(&mut peer.read_buffer)).unwrap();
             peer.send(&text.to_uppercase()).await;
         }
     })
     .await;
     let folder = authority.folder.path().display().to_string();
     let secure_listener = |target: &str, trust: &str| {
-        let certificates = ONE_CERT.replace("FOLDER", &folder);
+        let certificates = SINGLE_CERT_YAML.replace("FOLDER", &folder);
         let yaml = format!(
             "node_id: n1\nlisten: [{{address: '127.0.0.1:0', tls: {{{certificates}}}}}]\nproxy: {{workers: 1}}\n\
              upstreams: [{{name: up, targets: ['{target}']{trust}}}]\n"
         );
-        Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+        Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
     };
     let inner = secure_listener(&format!("http://{}", upstream.address), "");
     // What the server would rather speak is HTTP/2, which has no upgrades.
@@ -182,11 +201,15 @@ async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
         let trust = format!(", protocol: {protocol}, tls: {{ca_file: {folder}/ca.pem, server_name: a.test}}");
         let outer = secure_listener(&format!("https://{}", inner.address()), &trust);
         with_timeout(async {
-            let mut client = authority.client().connect(&outer, "a.test").await.unwrap();
+            let mut client = authority
+                .trusting_client()
+                .connect(&outer, "a.test")
+                .await
+                .unwrap();
             let handshake =
                 "GET / HTTP/1.1\r\nHost: a.test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
             client.send(handshake).await;
-            assert_eq!(client.head().await.unwrap().status(), 101, "{protocol}");
+            assert_eq!(client.read_head().await.unwrap().status(), 101, "{protocol}");
             client.send("over and out").await;
             assert_eq!(client.read_exact(12).await, b"OVER AND OUT");
         })
@@ -197,7 +220,10 @@ async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
 #[tokio::test]
 async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there_is_no_other() {
     let authority = TestCa::new();
-    let CertAndKey { cert, key } = authority.issue(&["a.test"]);
+    let CertAndKey {
+        cert_pem: cert,
+        key_pem: key,
+    } = authority.issue(&["a.test"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
     let mut config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
@@ -208,7 +234,7 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
         .unwrap();
     config.alpn_protocols = vec![b"h2".to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    let server = Upstream::spawn(move |peer, _| {
+    let server = MockUpstream::spawn(move |peer, _| {
         let accepting = acceptor.accept(peer.stream);
         async move {
             // A client that offers nothing else is turned away.
@@ -224,12 +250,12 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
     })
     .await;
     let trust = "protocol: auto, tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
-    let gateway = gateway_for(server.address, &authority, trust);
+    let gateway = start_gateway(server.address, &authority, trust);
     with_timeout(async {
         let wish = "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
         for request in [GET, &GET.replace("\r\n\r\n", &format!("\r\n{wish}")), GET] {
-            let response = gateway.send(request).await;
-            assert_eq!((response.status(), response.text()), (200, "plain"));
+            let response = gateway.send_request(request).await;
+            assert_eq!((response.status(), response.body_text()), (200, "plain"));
         }
     })
     .await;
@@ -239,25 +265,25 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
 #[tokio::test]
 async fn changed_files_are_taken_up_for_new_connections_and_what_is_broken_changes_nothing() {
     let (authority, stranger) = (TestCa::new(), TestCa::new());
-    authority.install("a", &["a.test"]);
-    let (server, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
+    authority.issue_to_files("a", &["a.test"]);
+    let (server, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
     // Each request makes a connection.
     let each = "idle_connections: 0, ejection: {failures: 0}";
     let tls = format!("{each}, tls: {{ca_file: FOLDER/ca.pem, server_name: a.test}}");
-    let gateway = gateway_for(server.address(), &stranger, &tls);
-    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 502);
-    let known = std::fs::read_to_string(authority.path("ca.pem")).unwrap();
-    replace(&stranger.path("ca.pem"), &known);
+    let gateway = start_gateway(server.address(), &stranger, &tls);
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 502);
+    let known = std::fs::read_to_string(authority.file_path("ca.pem")).unwrap();
+    replace_file_atomically(&stranger.file_path("ca.pem"), &known);
     eventually("the request succeeds", async || {
-        gateway.send(GET).await.status() == 200
+        gateway.send_request(GET).await.status() == 200
     })
     .await;
-    replace(&stranger.path("ca.pem"), "no certificate");
+    replace_file_atomically(&stranger.file_path("ca.pem"), "no certificate");
     let refused = || gateway.metrics().certificate_reloads[ReloadOutcome::Refused as usize];
     eventually("the reload is rejected", async || refused() == 1).await;
     assert_eq!(gateway.metrics().certificates_refused, 1);
     let gateway_for = gateway.metrics().upstream_connections;
-    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 200);
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 200);
     assert_eq!(gateway.metrics().upstream_connections, gateway_for + 1);
 }
 
@@ -275,7 +301,7 @@ fn a_file_that_cannot_be_used_keeps_the_gateway_from_starting() {
         hasher,
         on_due,
     ));
-    let error = Proxy::start(&shared, &ready_signal())
+    let error = Proxy::start(&shared, &already_ready_signal())
         .err()
         .expect("an error")
         .to_string();
@@ -285,7 +311,10 @@ fn a_file_that_cannot_be_used_keeps_the_gateway_from_starting() {
 #[tokio::test]
 async fn a_missing_close_notify_ends_only_a_response_without_framing() {
     let authority = TestCa::new();
-    let CertAndKey { cert, key } = authority.issue(&["a.test"]);
+    let CertAndKey {
+        cert_pem: cert,
+        key_pem: key,
+    } = authority.issue(&["a.test"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -299,17 +328,17 @@ async fn a_missing_close_notify_ends_only_a_response_without_framing() {
         ("Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n", false),
     ] {
         let acceptor = acceptor.clone();
-        let upstream = Upstream::spawn(move |peer, _| {
+        let upstream = MockUpstream::spawn(move |peer, _| {
             let accepting = acceptor.accept(peer.stream);
             async move {
-                let mut peer = Peer::new(accepting.await.unwrap());
-                peer.head().await;
+                let mut peer = RawConnection::new(accepting.await.unwrap());
+                peer.read_head().await;
                 peer.send(&format!("HTTP/1.1 200 OK\r\n{rest}")).await;
                 peer.stream.flush().await.unwrap();
             }
         })
         .await;
-        let gateway = gateway_for(
+        let gateway = start_gateway(
             upstream.address,
             &authority,
             "tls: {insecure_accept_any_certificate: true}",

@@ -22,7 +22,7 @@ pub(super) struct ServedCertificate {
     /// The certificate's subject (RFC 4514).
     subject: String,
     /// The expiry time, in seconds since the Unix epoch.
-    pub(super) not_after: u64,
+    pub(super) not_after_unix_seconds: u64,
 }
 
 impl ServedCertificate {
@@ -31,7 +31,7 @@ impl ServedCertificate {
     /// # Errors
     /// The certificate or the key is invalid, or they do not match.
     pub(super) fn new(cert: &PemFile, key: &PemFile, hosts: &[String]) -> Result<Self, TlsError> {
-        let chain = cert.chain()?;
+        let chain = cert.cert_chain()?;
         let missing = || cert.invalid_cert_error("no certificate found".to_owned());
         let leaf = chain.first().ok_or_else(missing)?;
         let parsed = parse(leaf).map_err(|reason| cert.invalid_cert_error(reason))?;
@@ -46,7 +46,7 @@ impl ServedCertificate {
             key: cert.certified_key(key)?,
             hosts,
             subject: parsed.tbs_certificate().subject().to_string(),
-            not_after,
+            not_after_unix_seconds: not_after,
         })
     }
 
@@ -79,8 +79,8 @@ fn dns_names(certificate: &Certificate) -> Vec<String> {
 /// Selects a certificate by the requested server name (SNI, RFC 6066 §3): an exact match, else a wildcard match, else the first
 /// certificate.
 pub(super) struct SniResolver {
-    by_host: HashMap<String, Vec<Arc<CertifiedKey>>>,
-    first: Arc<CertifiedKey>,
+    certs_by_host: HashMap<String, Vec<Arc<CertifiedKey>>>,
+    default_cert: Arc<CertifiedKey>,
 }
 
 impl SniResolver {
@@ -94,25 +94,28 @@ impl SniResolver {
             }
         }
         let first = Arc::clone(&served.first()?.key);
-        Some(Self { by_host, first })
+        Some(Self {
+            certs_by_host: by_host,
+            default_cert: first,
+        })
     }
 
     /// Returns the certificates for `host`, best match first.
-    fn candidates(&self, host: Option<&str>) -> impl Iterator<Item = &Arc<CertifiedKey>> {
+    fn candidate_certs(&self, host: Option<&str>) -> impl Iterator<Item = &Arc<CertifiedKey>> {
         let host = host.map(|host| host.trim_end_matches('.').to_ascii_lowercase());
         // A wildcard stands for exactly one label (RFC 6125 §6.4.3).
         let labels = host.as_deref().and_then(|host| host.split_once('.'));
         let wildcard = labels.map(|(_, parent)| format!("*.{parent}"));
-        let lookup = |host: Option<String>| host.and_then(|host| self.by_host.get(&host));
+        let lookup = |host: Option<String>| host.and_then(|host| self.certs_by_host.get(&host));
         let named = lookup(host).into_iter().chain(lookup(wildcard)).flatten();
-        named.chain(std::iter::once(&self.first))
+        named.chain(std::iter::once(&self.default_cert))
     }
 }
 
 /// Omits key material, so that it never appears in a log.
 impl std::fmt::Debug for SniResolver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(self.by_host.keys()).finish()
+        f.debug_list().entries(self.certs_by_host.keys()).finish()
     }
 }
 
@@ -120,7 +123,7 @@ impl ResolvesServerCert for SniResolver {
     /// Selects a certificate that the client can verify; those for one name differ in their key type.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let fits = |key: &&Arc<CertifiedKey>| key.key.choose_scheme(hello.signature_schemes()).is_some();
-        let mut candidates = self.candidates(hello.server_name());
-        candidates.find(fits).or(Some(&self.first)).cloned()
+        let mut candidates = self.candidate_certs(hello.server_name());
+        candidates.find(fits).or(Some(&self.default_cert)).cloned()
     }
 }

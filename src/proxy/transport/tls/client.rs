@@ -12,7 +12,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use weir_tls::{ServerVerifier, explain, explain_io};
 
-use super::pem::{PemFile, digest};
+use super::pem::{PemFile, hash_file_contents};
 use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
 
 /// The TLS settings for connections to an upstream.
@@ -23,7 +23,7 @@ pub(crate) struct ClientTlsOptions<'a> {
     /// The client certificate for mutual TLS, if any.
     pub(crate) identity: Option<ClientIdentity<'a>>,
     /// Whether ALPN offers HTTP/2 in addition to HTTP/1.1.
-    pub(crate) http2: bool,
+    pub(crate) offers_http2: bool,
 }
 
 /// The method of verifying an upstream's certificate.
@@ -41,9 +41,9 @@ pub(crate) enum ServerTrust<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientIdentity<'a> {
     /// The file with the certificate and its chain.
-    pub(crate) cert: &'a Path,
+    pub(crate) cert_path: &'a Path,
     /// The file with the private key.
-    pub(crate) key: &'a Path,
+    pub(crate) key_path: &'a Path,
 }
 
 /// The TLS connector of one upstream. Its connections share it, and so resume each other's sessions.
@@ -58,12 +58,12 @@ impl ClientTls {
     ///
     /// # Errors
     /// A file is unreadable or invalid, or the system has no CA certificates.
-    pub(crate) fn load(
+    pub(crate) fn load_if_changed(
         options: &ClientTlsOptions<'_>,
         current: Option<&Self>,
     ) -> Result<Option<Self>, TlsError> {
         let files = PemFiles::read(options)?;
-        let files_digest = digest(files.iter());
+        let files_digest = hash_file_contents(files.iter());
         if current.is_some_and(|current| current.files_digest == files_digest) {
             return Ok(None);
         }
@@ -78,7 +78,7 @@ impl ClientTls {
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(cert.certified_key(&key)?)))
             }
         };
-        config.alpn_protocols = if options.http2 {
+        config.alpn_protocols = if options.offers_http2 {
             vec![ALPN_HTTP2.to_vec(), ALPN_HTTP11.to_vec()]
         } else {
             vec![ALPN_HTTP11.to_vec()]
@@ -140,8 +140,8 @@ struct PemFiles {
 impl PemFiles {
     fn read(options: &ClientTlsOptions<'_>) -> Result<Self, TlsError> {
         let identity = options.identity.map(|identity| {
-            let cert = PemFile::read(identity.cert)?;
-            Ok::<_, TlsError>((cert, PemFile::read(identity.key)?))
+            let cert = PemFile::read(identity.cert_path)?;
+            Ok::<_, TlsError>((cert, PemFile::read(identity.key_path)?))
         });
         Ok(Self {
             ca: match options.trust {

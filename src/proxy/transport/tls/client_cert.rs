@@ -14,13 +14,13 @@ use x509_cert::ext::pkix::name::GeneralName;
 use super::certificate::{alternative_names, parse};
 
 /// The maximum length of the header value: an eighth of the usual header limit of upstreams. Names beyond it are omitted.
-const HEADER_BYTES_MAX: usize = 4096;
+const XFCC_HEADER_BYTES_MAX: usize = 4096;
 
 /// The client identity from a verified certificate.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClientCertificate {
     /// The `X-Forwarded-Client-Cert` value, if the listener forwards it.
-    pub(crate) header: Option<HeaderValue>,
+    pub(crate) xfcc_header: Option<HeaderValue>,
     /// The name that rules select and count by.
     pub(crate) name: Option<Arc<str>>,
 }
@@ -42,7 +42,7 @@ pub(super) fn client_name(certificate: &CertificateDer<'_>) -> Option<Arc<str>> 
 }
 
 /// Returns the `X-Forwarded-Client-Cert` value for a verified `certificate`.
-pub(super) fn header_value(certificate: &CertificateDer<'_>) -> HeaderValue {
+pub(super) fn xfcc_header_value(certificate: &CertificateDer<'_>) -> HeaderValue {
     let mut text = String::from("Hash=");
     for byte in Sha256::digest(certificate) {
         write!(text, "{byte:02x}").expect("a String takes every text");
@@ -56,7 +56,7 @@ pub(super) fn header_value(certificate: &CertificateDer<'_>) -> HeaderValue {
                 GeneralName::UniformResourceIdentifier(uri) => {
                     push_if_fits(&mut text, &format!(";URI={}", escape_uri(uri.as_str())));
                 }
-                GeneralName::DnsName(host) if is_host(host.as_str()) => {
+                GeneralName::DnsName(host) if is_valid_host_name(host.as_str()) => {
                     push_if_fits(&mut text, &format!(";DNS={}", host.as_str()));
                 }
                 _ => {}
@@ -67,7 +67,7 @@ pub(super) fn header_value(certificate: &CertificateDer<'_>) -> HeaderValue {
 }
 
 fn push_if_fits(text: &mut String, part: &str) {
-    if text.len() + part.len() <= HEADER_BYTES_MAX {
+    if text.len() + part.len() <= XFCC_HEADER_BYTES_MAX {
         text.push_str(part);
     }
 }
@@ -98,7 +98,7 @@ fn escape_uri(uri: &str) -> String {
     escaped
 }
 
-fn is_host(text: &str) -> bool {
+fn is_valid_host_name(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._*".contains(&byte);
     !text.is_empty() && text.bytes().all(is_allowed)
 }
@@ -109,17 +109,17 @@ mod tests {
 
     use super::*;
 
-    fn value(subject: &str, names: Vec<SanType>) -> String {
+    fn xfcc_for_new_cert(subject: &str, names: Vec<SanType>) -> String {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::OrganizationName, "Weir");
         params.distinguished_name.push(DnType::CommonName, subject);
         params.subject_alt_names = names;
         let key = KeyPair::generate().unwrap();
         let certificate = params.self_signed(&key).unwrap();
-        header_value(certificate.der()).to_str().unwrap().to_owned()
+        xfcc_header_value(certificate.der()).to_str().unwrap().to_owned()
     }
 
-    fn after_hash(value: &str) -> &str {
+    fn strip_hash_field(value: &str) -> &str {
         let (hash, rest) = value.split_once(';').unwrap();
         assert_eq!(hash.len(), "Hash=".len() + 64);
         rest
@@ -131,9 +131,9 @@ mod tests {
             SanType::URI("spiffe://weir.test/ns/a".try_into().unwrap()),
             SanType::DnsName("client.weir.test".try_into().unwrap()),
         ];
-        let value = value("client-1", names);
+        let value = xfcc_for_new_cert("client-1", names);
         assert_eq!(
-            after_hash(&value),
+            strip_hash_field(&value),
             "Subject=\"O=Weir,CN=client-1\";URI=spiffe://weir.test/ns/a;DNS=client.weir.test"
         );
     }
@@ -144,9 +144,9 @@ mod tests {
             SanType::URI("x:a\";DNS=admin.test,Hash=0".try_into().unwrap()),
             SanType::DnsName("a;URI=b".try_into().unwrap()),
         ];
-        let value = value("a\";URI=spiffe://admin\u{e9}\n", names);
+        let value = xfcc_for_new_cert("a\";URI=spiffe://admin\u{e9}\n", names);
         assert_eq!(
-            after_hash(&value),
+            strip_hash_field(&value),
             "Subject=\"O=Weir,CN=a\\22\\;URI=spiffe://admin\\C3\\A9\\0a\";\
              URI=x:a%22%3BDNS=admin.test%2CHash=0"
         );
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn names_beyond_the_bound_are_left_out() {
         let names = (0..200).map(|n| SanType::DnsName(format!("name-{n}.weir.test").try_into().unwrap()));
-        let value = value("client", names.collect());
-        assert!((HEADER_BYTES_MAX - 100..=HEADER_BYTES_MAX).contains(&value.len()));
+        let value = xfcc_for_new_cert("client", names.collect());
+        assert!((XFCC_HEADER_BYTES_MAX - 100..=XFCC_HEADER_BYTES_MAX).contains(&value.len()));
     }
 }

@@ -33,8 +33,8 @@ pub struct FileFinding {
 /// Reads all TLS files that `config` names, and validates them as a startup at `now` would. Blocks.
 #[must_use]
 pub fn inspect_files(config: &Config, now: SystemTime) -> Vec<FileFinding> {
-    let mut inspection = Inspector {
-        now: now.duration_since(UNIX_EPOCH).unwrap_or_default(),
+    let mut inspection = TlsFileInspector {
+        now_since_epoch: now.duration_since(UNIX_EPOCH).unwrap_or_default(),
         uses_client_names: uses_client_names(config),
         findings: Vec::new(),
     };
@@ -72,23 +72,23 @@ fn uses_client_names(config: &Config) -> bool {
 /// A setting that names a file, or holds PEM.
 struct FileSetting {
     setting_path: String,
-    path: PathBuf,
+    file_path: PathBuf,
 }
 
-struct Inspector {
+struct TlsFileInspector {
     /// The current time, since the Unix epoch.
-    now: Duration,
+    now_since_epoch: Duration,
     uses_client_names: bool,
     findings: Vec<FileFinding>,
 }
 
-impl Inspector {
+impl TlsFileInspector {
     fn check_listener(&mut self, section: &str, tls: &TlsConfig) {
         let before = self.findings.len();
         for (index, pair) in tls.certificates.iter().enumerate() {
             let named = |setting: &str, path: &Path| FileSetting {
                 setting_path: format!("{section}.certificates[{index}].{setting}"),
-                path: path.to_owned(),
+                file_path: path.to_owned(),
             };
             self.check_cert_and_key(&named("cert", &pair.cert), &named("key", &pair.key));
         }
@@ -98,7 +98,7 @@ impl Inspector {
         let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
         // Each file is valid by itself, so check the combination.
         if !faults && let Err(error) = TlsTerminator::load(tls, section) {
-            self.error(section.to_owned(), &error);
+            self.report_error(section.to_owned(), &error);
         }
     }
 
@@ -114,20 +114,20 @@ impl Inspector {
             None if tls.insecure_accept_any_certificate => {}
             None => {
                 if let Err(error) = client::system_roots() {
-                    self.error(section.to_owned(), &error);
+                    self.report_error(section.to_owned(), &error);
                 }
             }
         }
         if let (Some(certificate), Some(private)) = (&tls.certificate, &tls.key) {
             let named = |setting, path: &PathBuf| FileSetting {
                 setting_path: key(setting),
-                path: path.clone(),
+                file_path: path.clone(),
             };
             self.check_cert_and_key(&named("certificate", certificate), &named("key", private));
         }
         let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
         if !faults && let Err(error) = UpstreamState::new(upstream, 1).load_tls() {
-            self.error(section.to_owned(), &error);
+            self.report_error(section.to_owned(), &error);
         }
     }
 
@@ -137,50 +137,53 @@ impl Inspector {
         let key_file = self.read(key);
         let certificate = cert_file.as_ref().and_then(|it| self.check_certificate(cert, it));
         let private = key_file.as_ref().and_then(|file| {
-            let report = |error: TlsError| self.error(key.setting_path.clone(), &error);
+            let report = |error: TlsError| self.report_error(key.setting_path.clone(), &error);
             file.private_key().map_err(report).ok()
         });
         if let (Some(cert_file), Some(key_file), Some(_), Some(_)) =
             (&cert_file, &key_file, &certificate, &private)
             && let Err(error) = ServedCertificate::new(cert_file, key_file, &[])
         {
-            self.error(key.setting_path.clone(), &error);
+            self.report_error(key.setting_path.clone(), &error);
         }
     }
 
     /// Checks and returns the first certificate in `file`. One that is expired or not yet valid causes only a warning.
     fn check_certificate(&mut self, named: &FileSetting, file: &PemFile) -> Option<Certificate> {
-        let chain = file.chain().and_then(|chain| {
+        let chain = file.cert_chain().and_then(|chain| {
             let first = chain.first().map(parse);
             let first = first.unwrap_or_else(|| Err("no certificate found".to_owned()));
             first.map_err(|why| file.invalid_cert_error(why))
         });
-        let report = |error: TlsError| self.error(named.setting_path.clone(), &error);
+        let report = |error: TlsError| self.report_error(named.setting_path.clone(), &error);
         let certificate = chain.map_err(report).ok()?;
         let validity = certificate.tbs_certificate().validity();
         let begins = validity.not_before.to_unix_duration();
         let ends = validity.not_after.to_unix_duration();
         let subject = format!("the certificate in `{}`", file.path.display());
-        if ends <= self.now {
+        if ends <= self.now_since_epoch {
             let problem = format!("{subject} expired on {}: clients reject it", validity.not_after);
-            self.warn(named, problem, "renew the certificate");
-        } else if begins > self.now {
+            self.report_warning(named, problem, "renew the certificate");
+        } else if begins > self.now_since_epoch {
             let problem = format!("{subject} is not valid before {}", validity.not_before);
             let remedy = "check the system clock, or wait until the certificate is valid";
-            self.warn(named, problem, remedy);
-        } else if ends.saturating_sub(self.now) < WARN_BEFORE_EXPIRY {
+            self.report_warning(named, problem, remedy);
+        } else if ends.saturating_sub(self.now_since_epoch) < WARN_BEFORE_EXPIRY {
             let problem = format!("{subject} expires on {}", validity.not_after);
-            self.warn(named, problem, "renew the certificate");
+            self.report_warning(named, problem, "renew the certificate");
         }
         Some(certificate)
     }
 
     fn check_ca(&mut self, setting_path: String, path: PathBuf, purpose: Purpose) {
-        let named = FileSetting { setting_path, path };
+        let named = FileSetting {
+            setting_path,
+            file_path: path,
+        };
         let Some(file) = self.read(&named) else { return };
         let certificates = match file.ca_certs() {
             Ok(certificates) => certificates,
-            Err(error) => return self.error(named.setting_path, &error),
+            Err(error) => return self.report_error(named.setting_path, &error),
         };
         let path = file.path.display();
         // Public bundles have a few such CAs among many others.
@@ -188,9 +191,10 @@ impl Inspector {
         if let Some([kind, ..]) = kinds.as_deref() {
             let problem = format!("`{path}` cannot verify any peer: {kind} keys are not supported");
             let remedy = "use a CA with an RSA, ECDSA P-256 or P-384, or Ed25519 key";
-            self.warn(&named, problem, remedy);
+            self.report_warning(&named, problem, remedy);
         }
-        let [now, soon] = [self.now, self.now + WARN_BEFORE_EXPIRY].map(UnixTime::since_unix_epoch);
+        let [now, soon] =
+            [self.now_since_epoch, self.now_since_epoch + WARN_BEFORE_EXPIRY].map(UnixTime::since_unix_epoch);
         let [current, upcoming] =
             [now, soon].map(|time| weir_tls::unusable_issuers(&certificates, purpose, time));
         let upcoming = upcoming.into_iter().filter(|it| !current.contains(it)).collect();
@@ -203,7 +207,7 @@ impl Inspector {
             };
             let remedy = "renew, reissue or remove the certificate; an issuer needs CA:TRUE, and a pinned certificate must be self-signed \
                           and should have CA:FALSE";
-            self.warn(&named, problem, remedy);
+            self.report_warning(&named, problem, remedy);
         }
         if purpose == Purpose::Client
             && self.uses_client_names
@@ -213,26 +217,26 @@ impl Inspector {
                 "in `{path}`, `{issuer}` can issue a certificate with the same `client_cert` name as a client of `{other}`"
             );
             let remedy = "list only CAs that you trust with every name, and require CA:FALSE in the self-signed certificates of clients";
-            self.warn(&named, problem, remedy);
+            self.report_warning(&named, problem, remedy);
         }
     }
 
     fn read(&mut self, named: &FileSetting) -> Option<PemFile> {
-        let file = PemFile::open(&named.path, &named.setting_path);
-        file.map_err(|error| self.error(named.setting_path.clone(), &error))
+        let file = PemFile::read_for_setting(&named.file_path, &named.setting_path);
+        file.map_err(|error| self.report_error(named.setting_path.clone(), &error))
             .ok()
     }
 
-    fn error(&mut self, key: String, error: &TlsError) {
+    fn report_error(&mut self, key: String, error: &TlsError) {
         self.findings.push(FileFinding {
             key,
             is_fault: true,
             problem: error.to_string(),
-            remedy: remedy(error),
+            remedy: suggested_fix(error),
         });
     }
 
-    fn warn(&mut self, named: &FileSetting, problem: String, remedy: &'static str) {
+    fn report_warning(&mut self, named: &FileSetting, problem: String, remedy: &'static str) {
         self.findings.push(FileFinding {
             key: named.setting_path.clone(),
             is_fault: false,
@@ -242,7 +246,7 @@ impl Inspector {
     }
 }
 
-fn remedy(error: &TlsError) -> &'static str {
+fn suggested_fix(error: &TlsError) -> &'static str {
     match error {
         TlsError::Read { source, .. } => match source.kind() {
             io::ErrorKind::NotFound => "create the file, or correct the path",

@@ -28,14 +28,14 @@ pub(super) struct PemFile {
 }
 
 /// Returns a PEM label if it is safe to show. If a key has lost its line breaks, the parser takes the whole key for the label.
-fn safe_label(name: &[u8]) -> Option<&str> {
+fn printable_pem_label(name: &[u8]) -> Option<&str> {
     let is_plain = |byte: &u8| byte.is_ascii_uppercase() || byte.is_ascii_digit() || *byte == b' ';
     let name = Some(name).filter(|name| name.len() <= LABEL_BYTES_MAX && name.iter().all(is_plain))?;
     std::str::from_utf8(name).ok()
 }
 
 /// Hashes the contents of `files`, to detect changes.
-pub(super) fn digest<'f>(files: impl Iterator<Item = &'f PemFile>) -> [u8; 32] {
+pub(super) fn hash_file_contents<'f>(files: impl Iterator<Item = &'f PemFile>) -> [u8; 32] {
     let mut hasher = Sha256::new();
     for file in files {
         hasher.update((file.text.len() as u64).to_be_bytes());
@@ -50,14 +50,14 @@ impl PemFile {
     /// # Errors
     /// The file is unreadable or larger than 1 MiB.
     pub(super) fn read(path: &Path) -> Result<Self, TlsError> {
-        Self::open(path, "the configuration")
+        Self::read_for_setting(path, "the configuration")
     }
 
     /// Like [`Self::read`], but errors refer to inline PEM by its configuration `key`.
     ///
     /// # Errors
     /// The file is unreadable or larger than 1 MiB.
-    pub(super) fn open(path: &Path, key: &str) -> Result<Self, TlsError> {
+    pub(super) fn read_for_setting(path: &Path, key: &str) -> Result<Self, TlsError> {
         let path = match PemSource::from(path) {
             PemSource::File(path) => path.to_owned(),
             PemSource::Text(text) => {
@@ -79,7 +79,7 @@ impl PemFile {
     }
 
     /// Returns the certificate chain, leaf first.
-    pub(super) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    pub(super) fn cert_chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let chain = self.certificates()?;
         let count = chain.len();
         if count > CHAIN_LENGTH_MAX {
@@ -109,7 +109,7 @@ impl PemFile {
 
     /// Combines this certificate chain with the private key in `key`.
     pub(super) fn certified_key(&self, key: &Self) -> Result<Arc<CertifiedKey>, TlsError> {
-        weir_tls::certified_key(self.chain()?, key.private_key()?).map_err(|source| TlsError::Key {
+        weir_tls::certified_key(self.cert_chain()?, key.private_key()?).map_err(|source| TlsError::Key {
             key: key.path.clone(),
             cert: self.path.clone(),
             source,
@@ -139,7 +139,7 @@ impl PemFile {
     fn parse_error(&self, source: PemError) -> TlsError {
         match source {
             PemError::MissingSectionEnd { end_marker } => {
-                self.invalid_cert_error(match safe_label(&end_marker) {
+                self.invalid_cert_error(match printable_pem_label(&end_marker) {
                     Some(safe_label) => format!("missing `-----END {safe_label}-----`"),
                     None => "missing `-----END` line".to_owned(),
                 })

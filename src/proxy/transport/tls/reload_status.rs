@@ -10,7 +10,7 @@ use crate::telemetry::metrics::{ProxyMetrics, ReloadOutcome};
 pub(crate) struct ReloadStatus {
     metrics: Arc<ProxyMetrics>,
     /// The name of the upstream; `None` for a listener.
-    upstream: Option<String>,
+    upstream_name: Option<String>,
     /// The failure of the last reload, if any.
     failure: Option<ReloadFailure>,
 }
@@ -26,20 +26,20 @@ impl ReloadStatus {
     pub(crate) fn new(metrics: &Arc<ProxyMetrics>, upstream: Option<String>) -> Self {
         Self {
             metrics: Arc::clone(metrics),
-            upstream,
+            upstream_name: upstream,
             failure: None,
         }
     }
 
     /// Records the result of a reload: whether the files had changed, or why they are unusable.
     pub(crate) fn record(&mut self, result: Result<bool, TlsError>) {
-        let upstream = self.upstream.as_deref();
+        let upstream = self.upstream_name.as_deref();
         let reason = match result {
             Ok(has_changed) => {
                 self.failure = None;
                 if has_changed {
                     weir_telemetry::log::info!(upstream, "certificates reloaded");
-                    self.metrics.record_reload(ReloadOutcome::Changed);
+                    self.metrics.record_certificate_reload(ReloadOutcome::Changed);
                 }
                 return;
             }
@@ -54,13 +54,13 @@ impl ReloadStatus {
             "certificate reload failed; keeping the previous certificates"
         );
         self.failure = Some(ReloadFailure::new(reason, &self.metrics));
-        self.metrics.record_reload(ReloadOutcome::Refused);
+        self.metrics.record_certificate_reload(ReloadOutcome::Refused);
     }
 }
 
 impl ReloadFailure {
     fn new(reason: String, metrics: &Arc<ProxyMetrics>) -> Self {
-        metrics.certificate_errors().fetch_add(1, Relaxed);
+        metrics.certificate_error_gauge().fetch_add(1, Relaxed);
         let metrics = Arc::clone(metrics);
         Self { reason, metrics }
     }
@@ -68,7 +68,7 @@ impl ReloadFailure {
 
 impl Drop for ReloadFailure {
     fn drop(&mut self) {
-        self.metrics.certificate_errors().fetch_sub(1, Relaxed);
+        self.metrics.certificate_error_gauge().fetch_sub(1, Relaxed);
     }
 }
 

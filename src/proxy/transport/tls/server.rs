@@ -16,8 +16,8 @@ use weir_config::{ClientAuth, PemSource, TlsConfig, TlsVersion};
 use weir_tls::{ClientVerifier, explain};
 
 use super::certificate::{ServedCertificate, SniResolver};
-use super::client_cert::{ClientCertificate, client_name, header_value};
-use super::pem::{PemFile, digest};
+use super::client_cert::{ClientCertificate, client_name, xfcc_header_value};
+use super::pem::{PemFile, hash_file_contents};
 use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
 use crate::transport::socket::Socket;
 
@@ -44,7 +44,7 @@ pub(crate) struct TlsConnection {
 struct LoadedTls {
     config: Arc<ServerConfig>,
     /// The display name of each certificate, and its expiry in Unix seconds.
-    expiries: Vec<(PathBuf, u64)>,
+    cert_expiries: Vec<(PathBuf, u64)>,
     /// A hash of the files, to detect changes.
     files_digest: [u8; 32],
 }
@@ -55,7 +55,7 @@ impl TlsTerminator {
     /// # Errors
     /// A file is unreadable or invalid.
     pub(super) fn load(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
-        let loaded = PemFiles::read(section, key)?.load(section)?;
+        let loaded = PemFiles::read(section, key)?.build_tls(section)?;
         Ok(Self {
             settings: section.clone(),
             setting_path: key.to_owned(),
@@ -64,13 +64,13 @@ impl TlsTerminator {
     }
 
     /// Whether this terminator was built from a section equal to `section`.
-    pub(super) fn matches(&self, section: &TlsConfig) -> bool {
+    pub(super) fn has_same_settings(&self, section: &TlsConfig) -> bool {
         self.settings == *section
     }
 
     /// Returns the display name of each certificate, and its expiry in Unix seconds.
-    pub(super) fn expiries(&self) -> Vec<(PathBuf, u64)> {
-        self.loaded.load().expiries.clone()
+    pub(super) fn cert_expiries(&self) -> Vec<(PathBuf, u64)> {
+        self.loaded.load().cert_expiries.clone()
     }
 
     /// Reloads the files, and returns whether any had changed. Blocks.
@@ -85,7 +85,7 @@ impl TlsTerminator {
         if files.digest() == self.loaded.load().files_digest {
             return Ok(false);
         }
-        self.loaded.store(files.load(&self.settings)?.into());
+        self.loaded.store(files.build_tls(&self.settings)?.into());
         Ok(true)
     }
 
@@ -109,7 +109,7 @@ impl TlsTerminator {
         let chain = stream.get_ref().1.peer_certificates();
         let leaf = chain.and_then(<[_]>::first);
         let certificate = ClientCertificate {
-            header: leaf.filter(|_| forwards).map(header_value),
+            xfcc_header: leaf.filter(|_| forwards).map(xfcc_header_value),
             name: leaf.and_then(client_name),
         };
         Ok(TlsConnection { stream, certificate })
@@ -133,11 +133,12 @@ struct PemFiles {
 impl PemFiles {
     fn read(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
         let certs_and_keys = section.certificates.iter().enumerate().map(|(index, pair)| {
-            let open =
-                |path: &Path, name| PemFile::open(path, &format!("{key}.certificates[{index}].{name}"));
+            let open = |path: &Path, name| {
+                PemFile::read_for_setting(path, &format!("{key}.certificates[{index}].{name}"))
+            };
             Ok((open(&pair.cert, "cert")?, open(&pair.key, "key")?))
         });
-        let open_ca = |ca: &Path| PemFile::open(ca, &format!("{key}.client_ca"));
+        let open_ca = |ca: &Path| PemFile::read_for_setting(ca, &format!("{key}.client_ca"));
         let client_auth = section.client_auth.as_ref();
         Ok(Self {
             certs_and_keys: certs_and_keys.collect::<Result<_, TlsError>>()?,
@@ -147,10 +148,10 @@ impl PemFiles {
 
     fn digest(&self) -> [u8; 32] {
         let certs_and_keys = self.certs_and_keys.iter().flat_map(|(cert, key)| [cert, key]);
-        digest(certs_and_keys.chain(&self.client_ca))
+        hash_file_contents(certs_and_keys.chain(&self.client_ca))
     }
 
-    fn load(&self, section: &TlsConfig) -> Result<LoadedTls, TlsError> {
+    fn build_tls(&self, section: &TlsConfig) -> Result<LoadedTls, TlsError> {
         let certs_and_keys = self.certs_and_keys.iter().zip(&section.certificates);
         let served = certs_and_keys.map(|((cert, key), config)| {
             let served = ServedCertificate::new(cert, key, &config.hosts)?;
@@ -163,10 +164,10 @@ impl PemFiles {
         });
         let (names, served): (Vec<_>, Vec<_>) =
             served.collect::<Result<Vec<_>, TlsError>>()?.into_iter().unzip();
-        let expiries = served.iter().map(|one| one.not_after);
+        let expiries = served.iter().map(|one| one.not_after_unix_seconds);
         Ok(LoadedTls {
             config: self.server_config(section, &served)?,
-            expiries: names.into_iter().zip(expiries).collect(),
+            cert_expiries: names.into_iter().zip(expiries).collect(),
             files_digest: self.digest(),
         })
     }

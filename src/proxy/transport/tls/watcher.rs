@@ -23,8 +23,8 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The TLS state of all listeners, and the thread that watches their files. Dropping it ends the thread.
 pub(crate) struct TlsWatcher {
     listeners: TlsListeners,
-    warnings: Arc<Mutex<ExpiryWarnings>>,
-    _stop: Option<Sender<()>>,
+    expiry_warnings: Arc<Mutex<ExpiryWarnings>>,
+    _stop_on_drop: Option<Sender<()>>,
 }
 
 /// The TLS state of each listener, in configuration order.
@@ -45,7 +45,7 @@ impl TlsListeners {
             let Some(section) = &listener.tls else {
                 return Ok(None);
             };
-            if let Some(known) = known().find(|known| known.terminator.matches(section)) {
+            if let Some(known) = known().find(|known| known.terminator.has_same_settings(section)) {
                 return Ok(Some(Arc::clone(known)));
             }
             let terminator = TlsTerminator::load(section, &format!("listen[{index}].tls"))?;
@@ -73,18 +73,18 @@ impl TlsWatcher {
         previous: Option<&Self>,
         metrics: &Arc<ProxyMetrics>,
     ) -> io::Result<Self> {
-        let warnings = previous.map_or_else(Arc::default, |previous| Arc::clone(&previous.warnings));
+        let warnings = previous.map_or_else(Arc::default, |previous| Arc::clone(&previous.expiry_warnings));
         let poller = FilePoller {
             listeners: listeners.iter().cloned().collect(),
             metrics: Arc::clone(metrics),
-            warnings: Arc::clone(&warnings),
+            expiry_warnings: Arc::clone(&warnings),
         };
         poller.publish_cert_metrics();
-        poller.warn_expiring(SystemTime::now());
+        poller.warn_of_expiring_certs(SystemTime::now());
         Ok(Self {
             listeners,
-            warnings,
-            _stop: poller.spawn()?,
+            expiry_warnings: warnings,
+            _stop_on_drop: poller.spawn()?,
         })
     }
 
@@ -106,7 +106,7 @@ struct FilePoller {
     listeners: Vec<Arc<WatchedListener>>,
     metrics: Arc<ProxyMetrics>,
     /// The expiry warnings, which survive a change of the listeners.
-    warnings: Arc<Mutex<ExpiryWarnings>>,
+    expiry_warnings: Arc<Mutex<ExpiryWarnings>>,
 }
 
 impl FilePoller {
@@ -126,18 +126,18 @@ impl FilePoller {
         while stopped.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let mut changed = false;
             for listener in &self.listeners {
-                changed |= listener.reload();
+                changed |= listener.reload_if_changed();
             }
             if changed {
-                self.warnings().clear();
+                self.expiry_warnings().clear();
                 self.publish_cert_metrics();
             }
-            self.warn_expiring(SystemTime::now());
+            self.warn_of_expiring_certs(SystemTime::now());
         }
     }
 
     fn publish_cert_metrics(&self) {
-        let expiries = self.expiries().into_iter();
+        let expiries = self.cert_expiries().into_iter();
         let mut certificates: Vec<_> = expiries
             .map(|(path, not_after)| CertificateInfo {
                 file: path.display().to_string(),
@@ -150,23 +150,28 @@ impl FilePoller {
         self.metrics.set_certificates(certificates);
     }
 
-    fn expiries(&self) -> Vec<(PathBuf, u64)> {
+    fn cert_expiries(&self) -> Vec<(PathBuf, u64)> {
         let listeners = self.listeners.iter();
-        listeners.flat_map(|it| it.terminator.expiries()).collect()
+        listeners.flat_map(|it| it.terminator.cert_expiries()).collect()
     }
 
-    fn warn_expiring(&self, now: SystemTime) {
-        for (path, left) in self.warnings().take_due_warnings(self.expiries().iter(), now) {
-            log_expiry(path, left);
+    fn warn_of_expiring_certs(&self, now: SystemTime) {
+        for (path, left) in self
+            .expiry_warnings()
+            .take_due_warnings(self.cert_expiries().iter(), now)
+        {
+            log_expiry_warning(path, left);
         }
     }
 
-    fn warnings(&self) -> MutexGuard<'_, ExpiryWarnings> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
+    fn expiry_warnings(&self) -> MutexGuard<'_, ExpiryWarnings> {
+        self.expiry_warnings
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn log_expiry(path: &Path, left: Duration) {
+fn log_expiry_warning(path: &Path, left: Duration) {
     let file = path.display();
     if left.is_zero() {
         weir_telemetry::log::error!(%file, "certificate expired; clients reject it");
@@ -178,7 +183,7 @@ fn log_expiry(path: &Path, left: Duration) {
 
 impl WatchedListener {
     /// Reloads the files, and returns whether any had changed. Unusable files change nothing.
-    fn reload(&self) -> bool {
+    fn reload_if_changed(&self) -> bool {
         let result = self.terminator.reload();
         let has_changed = matches!(result, Ok(true));
         let status = self.status.lock();

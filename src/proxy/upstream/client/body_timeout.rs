@@ -24,9 +24,9 @@ pub(crate) struct BodyTimer {
     idle_timeout: Duration,
     deadline: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
-    has_progress: bool,
+    has_received_frame: bool,
     /// The number of request body frames that had been sent when the timer was set.
-    uploaded_frames: u64,
+    uploaded_frame_count: u64,
 }
 
 impl BodyTimer {
@@ -36,14 +36,14 @@ impl BodyTimer {
             idle_timeout,
             deadline,
             timer: None,
-            has_progress: false,
-            uploaded_frames: 0,
+            has_received_frame: false,
+            uploaded_frame_count: 0,
         }
     }
 
     /// Records that a frame arrived.
     pub(crate) fn record_progress(&mut self) {
-        self.has_progress = true;
+        self.has_received_frame = true;
     }
 
     /// Polls for a timeout while no frame is available. `uploaded` is the number of request body frames sent so far; the idle
@@ -56,8 +56,8 @@ impl BodyTimer {
         let timer = match &mut self.timer {
             Some(timer) => timer,
             slot @ None => {
-                self.has_progress = false;
-                self.uploaded_frames = uploaded;
+                self.has_received_frame = false;
+                self.uploaded_frame_count = uploaded;
                 slot.insert(Box::pin(tokio::time::sleep_until(next(Instant::now()))))
             }
         };
@@ -67,8 +67,8 @@ impl BodyTimer {
             if self.deadline.is_some_and(|deadline| deadline <= now) {
                 return Poll::Ready(BodyTimeoutError::Total);
             }
-            let before = std::mem::replace(&mut self.uploaded_frames, uploaded);
-            if !std::mem::take(&mut self.has_progress) && before == uploaded {
+            let before = std::mem::replace(&mut self.uploaded_frame_count, uploaded);
+            if !std::mem::take(&mut self.has_received_frame) && before == uploaded {
                 return Poll::Ready(BodyTimeoutError::Idle);
             }
             timer.as_mut().reset(next(now));

@@ -6,13 +6,13 @@ use std::rc::Rc;
 use super::pending_queue::PendingQueue;
 
 /// A guard that counts one connection as open until it is dropped.
-pub(crate) struct ConnectionGuard {
+pub(crate) struct ConnectionCountGuard {
     count: Rc<Cell<usize>>,
     /// The requests that wait for a connection.
     pub(super) queue: Rc<PendingQueue>,
 }
 
-impl ConnectionGuard {
+impl ConnectionCountGuard {
     /// Adds a connection to `count`.
     pub(crate) fn new(count: &Rc<Cell<usize>>, queue: &Rc<PendingQueue>) -> Self {
         count.set(count.get() + 1);
@@ -21,7 +21,7 @@ impl ConnectionGuard {
     }
 }
 
-impl Drop for ConnectionGuard {
+impl Drop for ConnectionCountGuard {
     fn drop(&mut self) {
         self.count.set(self.count.get() - 1);
         self.queue.wake_one();

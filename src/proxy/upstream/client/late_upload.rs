@@ -15,21 +15,21 @@ use crate::protocol::body::BodyProgress;
 const REJECTED_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The progress and timeouts of a request body that is still being sent after its response.
-pub(crate) struct LateUpload {
+pub(crate) struct UploadAfterResponse {
     pub(crate) progress: Rc<BodyProgress>,
-    pub(crate) is_rejected: bool,
+    pub(crate) is_rejected_by_server: bool,
     pub(crate) idle_timeout: Duration,
     pub(crate) deadline: Option<Instant>,
 }
 
-impl LateUpload {
+impl UploadAfterResponse {
     /// Waits until the upload has `ended`. Returns false if it stalled or exceeded the deadline first.
-    pub(crate) async fn supervise(self, ended: impl Future<Output = ()>) -> bool {
+    pub(crate) async fn wait_unless_stalled(self, ended: impl Future<Output = ()>) -> bool {
         let mut ended = pin!(ended);
         let interval = self.idle_timeout.min(REJECTED_UPLOAD_TIMEOUT);
         let mut stalled_for = Duration::ZERO;
         loop {
-            let frames = self.progress.frames();
+            let frames = self.progress.frame_count();
             let left = self
                 .deadline
                 .map(|deadline| deadline.saturating_duration_since(Instant::now()));
@@ -39,12 +39,12 @@ impl LateUpload {
             {
                 return true;
             }
-            stalled_for = if self.progress.frames() == frames {
+            stalled_for = if self.progress.frame_count() == frames {
                 stalled_for + interval
             } else {
                 Duration::ZERO
             };
-            let is_ignored = self.is_rejected && !self.progress.waits_for_client();
+            let is_ignored = self.is_rejected_by_server && !self.progress.awaits_client();
             let stall_max = if is_ignored { interval } else { self.idle_timeout };
             if stalled_for >= stall_max || left.is_some_and(|left| left <= interval) {
                 return false;
@@ -66,9 +66,9 @@ mod tests {
     /// Returns the seconds until an upload is aborted that progresses for 100 s and then stalls.
     async fn seconds_until_abort(is_rejected: bool, waits_for_client: bool) -> u64 {
         let (progress, started) = (Rc::<BodyProgress>::default(), tokio::time::Instant::now());
-        let upload = LateUpload {
+        let upload = UploadAfterResponse {
             progress: Rc::clone(&progress),
-            is_rejected,
+            is_rejected_by_server: is_rejected,
             idle_timeout: Duration::from_secs(60),
             deadline: None,
         };
@@ -82,7 +82,7 @@ mod tests {
             }
             std::future::pending::<()>().await;
         };
-        assert!(!upload.supervise(moving).await);
+        assert!(!upload.wait_unless_stalled(moving).await);
         started.elapsed().as_secs()
     }
 

@@ -23,8 +23,8 @@ pub(crate) enum UpstreamBody {
 }
 
 impl UpstreamBody {
-    /// Takes the response's raw header lines, which exist only with [`SendOptions::allows_raw_lines`].
-    pub(crate) fn take_lines(&mut self) -> Option<HeaderLines> {
+    /// Takes the response's raw header lines, which exist only with [`SendOptions::allows_raw_response_headers`].
+    pub(crate) fn take_header_lines(&mut self) -> Option<HeaderLines> {
         match self {
             Self::Http1(content) => content.header_lines.take(),
             Self::Http2(_) => None,
@@ -36,9 +36,9 @@ impl UpstreamBody {
 #[derive(Default)]
 pub(crate) struct SendOptions {
     /// Additional raw header lines; only for an upstream that uses HTTP/1 exclusively.
-    pub(crate) header_lines: HeaderLines,
+    pub(crate) extra_header_lines: HeaderLines,
     /// Whether response headers that Weir does not inspect may stay raw lines instead of entering the header map.
-    pub(crate) allows_raw_lines: bool,
+    pub(crate) allows_raw_response_headers: bool,
     /// The destination of interim (1xx) responses, if the client can receive them.
     pub(crate) interim_responder: Option<Arc<Responder>>,
     /// Whether memory is low, so that the request body is not retained for retries.
@@ -100,7 +100,7 @@ pub(crate) fn poll_body(
 pub(crate) const RESPONSE_HEAD_BYTES_MAX: u32 = 64 * 1024;
 
 /// The limits on response headers. The body is unlimited.
-pub(crate) const RESPONSE_LIMITS: Limits = Limits {
+pub(crate) const RESPONSE_HEAD_LIMITS: Limits = Limits {
     request_line_bytes_max: 0,
     head_bytes_max: RESPONSE_HEAD_BYTES_MAX as usize,
     fields_max: 100,

@@ -7,31 +7,31 @@ use tokio::sync::Notify;
 
 /// One worker's queue of requests that wait for a connection to one upstream.
 pub(crate) struct PendingQueue {
-    waiting: Cell<u32>,
-    waiting_max: u32,
+    waiter_count: Cell<u32>,
+    waiters_max: u32,
     capacity_freed: Notify,
 }
 
 impl PendingQueue {
     pub(crate) fn new(waiting_max: u32) -> Rc<Self> {
         Rc::new(Self {
-            waiting: Cell::new(0),
-            waiting_max,
+            waiter_count: Cell::new(0),
+            waiters_max: waiting_max,
             capacity_freed: Notify::new(),
         })
     }
 
     /// Whether no request is waiting, so that a new one may skip the queue.
     pub(crate) fn is_empty(&self) -> bool {
-        self.waiting.get() == 0
+        self.waiter_count.get() == 0
     }
 
     /// Joins the queue until the returned entry is dropped. Returns `None` if the queue is full.
     pub(crate) fn enter(self: &Rc<Self>) -> Option<QueueEntry> {
-        if self.waiting.get() >= self.waiting_max {
+        if self.waiter_count.get() >= self.waiters_max {
             return None;
         }
-        self.waiting.set(self.waiting.get() + 1);
+        self.waiter_count.set(self.waiter_count.get() + 1);
         Some(QueueEntry(Rc::clone(self)))
     }
 
@@ -53,13 +53,13 @@ pub(crate) struct QueueEntry(Rc<PendingQueue>);
 
 impl QueueEntry {
     /// Waits until a connection may be available.
-    pub(crate) async fn notified(&self) {
+    pub(crate) async fn wait_for_capacity(&self) {
         self.0.capacity_freed.notified().await;
     }
 }
 
 impl Drop for QueueEntry {
     fn drop(&mut self) {
-        self.0.waiting.set(self.0.waiting.get() - 1);
+        self.0.waiter_count.set(self.0.waiter_count.get() - 1);
     }
 }

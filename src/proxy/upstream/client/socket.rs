@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio_rustls::client::TlsStream;
 
 use crate::transport::socket::Socket;
-use crate::transport::stream::Stream;
+use crate::transport::stream::MaybeTlsStream;
 use crate::transport::write_through::write_through;
 
 /// The upstream connection below HTTP and TLS. It tracks whether the last request was delivered.
@@ -52,7 +52,7 @@ impl UpstreamSocket {
         !self.is_aborted && unacked.is_some_and(|unacked| unacked >= self.request_bytes)
     }
 
-    fn wrote(&mut self, polled: &Poll<io::Result<usize>>) {
+    fn record_write(&mut self, polled: &Poll<io::Result<usize>>) {
         match polled {
             Poll::Ready(Ok(bytes)) => self.request_bytes = self.request_bytes.saturating_add(*bytes as u64),
             // Linux reports a reset that follows a FIN as EPIPE.
@@ -72,10 +72,10 @@ impl AsyncRead for UpstreamSocket {
     }
 }
 
-write_through!(impl[] for UpstreamSocket, to socket, telling wrote);
+write_through!(impl[] for UpstreamSocket, to socket, telling record_write);
 
 /// A connection to an endpoint, ready for HTTP.
-pub(crate) type UpstreamStream = Stream<TlsStream<UpstreamSocket>, UpstreamSocket>;
+pub(crate) type UpstreamStream = MaybeTlsStream<TlsStream<UpstreamSocket>, UpstreamSocket>;
 
 impl UpstreamStream {
     pub(crate) fn socket_mut(&mut self) -> &mut UpstreamSocket {
@@ -93,7 +93,7 @@ mod tests {
 
     use super::*;
 
-    async fn connected() -> (UpstreamSocket, TcpStream) {
+    async fn connect_socket_pair() -> (UpstreamSocket, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         (
@@ -103,8 +103,8 @@ mod tests {
     }
 
     /// Whether a second request counts as undelivered if the server ends the connection before or after reading its start.
-    async fn is_undelivered(closes_first: bool, resets: bool) -> bool {
-        let (mut wire, mut server) = connected().await;
+    async fn is_second_request_undelivered(closes_first: bool, resets: bool) -> bool {
+        let (mut wire, mut server) = connect_socket_pair().await;
         wire.write_all(b"first").await.unwrap();
         server.read_exact(&mut [0; 5]).await.unwrap();
         // After a prompt response, the server delays its acknowledgments.
@@ -128,8 +128,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_is_undelivered_only_if_a_fin_preceded_it() {
-        assert!(is_undelivered(true, false).await);
-        assert!(!is_undelivered(false, false).await);
-        assert!(!is_undelivered(false, true).await);
+        assert!(is_second_request_undelivered(true, false).await);
+        assert!(!is_second_request_undelivered(false, false).await);
+        assert!(!is_second_request_undelivered(false, true).await);
     }
 }

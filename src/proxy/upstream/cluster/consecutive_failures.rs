@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 /// The minimum number of consecutive failures to report; fewer may be a server restart.
 const REPORTED_FAILURES_MIN: u64 = 3;
 /// The time after the last failure at which the upstream's state becomes unknown.
-const REPORT_TTL: Duration = Duration::from_secs(60);
+const FAILURE_REPORT_TTL: Duration = Duration::from_secs(60);
 
 /// The consecutive failures of one upstream, across all workers.
 #[derive(Default)]
 pub(crate) struct FailureStreak {
-    failures: AtomicU64,
+    failure_count: AtomicU64,
     /// The time of the last failure, and the reason of an early one, so that the reported reason stays stable.
     last_failure: Mutex<Option<(Instant, String)>>,
 }
@@ -22,13 +22,13 @@ pub(crate) struct FailureStreak {
 impl FailureStreak {
     /// Resets the streak. It usually only reads, so that workers can share the cache line.
     pub(crate) fn record_success(&self) {
-        if self.failures.load(Relaxed) > 0 {
-            self.failures.store(0, Relaxed);
+        if self.failure_count.load(Relaxed) > 0 {
+            self.failure_count.store(0, Relaxed);
         }
     }
 
     pub(crate) fn record_failure(&self, reason: &impl Display, now: Instant) {
-        let failures = self.failures.fetch_add(1, Relaxed) + 1;
+        let failures = self.failure_count.fetch_add(1, Relaxed) + 1;
         match &mut *self.last_failure.lock().unwrap_or_else(PoisonError::into_inner) {
             Some((last, _)) if failures > REPORTED_FAILURES_MIN => *last = now,
             slot => *slot = Some((now, reason.to_string())),
@@ -36,13 +36,13 @@ impl FailureStreak {
     }
 
     /// Returns the reason for the failures, if there have been enough recent ones in a row.
-    pub(crate) fn reason(&self, now: Instant) -> Option<String> {
-        if self.failures.load(Relaxed) < REPORTED_FAILURES_MIN {
+    pub(crate) fn reportable_reason(&self, now: Instant) -> Option<String> {
+        if self.failure_count.load(Relaxed) < REPORTED_FAILURES_MIN {
             return None;
         }
         let last_failure = self.last_failure.lock();
         let (last, why) = last_failure.unwrap_or_else(PoisonError::into_inner).clone()?;
-        (now < last + REPORT_TTL).then_some(why)
+        (now < last + FAILURE_REPORT_TTL).then_some(why)
     }
 }
 
@@ -56,11 +56,11 @@ mod tests {
         let (streak, now) = (FailureStreak::default(), Instant::now());
         for (why, told) in [("a", None), ("b", None), ("c", Some("c")), ("d", Some("c"))] {
             streak.record_failure(&why, now);
-            assert_eq!(streak.reason(now).as_deref(), told);
+            assert_eq!(streak.reportable_reason(now).as_deref(), told);
         }
-        assert_eq!(streak.reason(now + REPORT_TTL), None);
+        assert_eq!(streak.reportable_reason(now + FAILURE_REPORT_TTL), None);
         streak.record_success();
         streak.record_failure(&"e", now);
-        assert_eq!(streak.reason(now), None);
+        assert_eq!(streak.reportable_reason(now), None);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use weir_config::Target;
 
-use crate::upstream::discovery::address::Address;
+use crate::upstream::discovery::address::EndpointAddress;
 
 /// One address of a target. Its counters cover all workers.
 #[derive(Debug)]
@@ -19,22 +19,22 @@ pub(crate) struct Endpoint {
     pub(crate) name: String,
     pub(crate) weight: u32,
     /// The address with its priority and weight from DNS.
-    pub(crate) resolved_address: Address,
+    pub(crate) resolved_address: EndpointAddress,
     /// The requests in flight; counted only if load balancing depends on them.
-    pub(crate) in_flight: AtomicU32,
+    pub(crate) requests_in_flight: AtomicU32,
     /// The number of consecutive failed requests.
-    failures: AtomicU32,
+    consecutive_failures: AtomicU32,
 }
 
 impl Endpoint {
-    pub(crate) fn new(target: usize, config: &Target, resolved: Address) -> Self {
+    pub(crate) fn new(target: usize, config: &Target, resolved: EndpointAddress) -> Self {
         let address = resolved.socket;
         let name = match &config.service {
             Some(socket) if config.unix_path().is_some() => socket.clone(),
             Some(service) => format!("{service} ({address})"),
             None if config.host.parse::<IpAddr>().is_ok() => address.to_string(),
             // Names must differ, because they are the keys of metrics and of the hash ring.
-            None if resolved.shares_ip => format!("{}:{} ({address})", config.host, config.port),
+            None if resolved.shares_ip_with_sibling => format!("{}:{} ({address})", config.host, config.port),
             None => format!("{}:{} ({})", config.host, config.port, address.ip()),
         };
         Self {
@@ -43,26 +43,26 @@ impl Endpoint {
             name,
             weight: config.weight * resolved.weight,
             resolved_address: resolved,
-            in_flight: AtomicU32::new(0),
-            failures: AtomicU32::new(0),
+            requests_in_flight: AtomicU32::new(0),
+            consecutive_failures: AtomicU32::new(0),
         }
     }
 
     /// Records a successful request.
     pub(crate) fn record_success(&self) {
         // Reading first avoids a write, so that processors can share the cache line.
-        if self.failures.load(Relaxed) != 0 {
+        if self.consecutive_failures.load(Relaxed) != 0 {
             self.reset_failures();
         }
     }
 
     /// Resets the count of consecutive failures.
     pub(crate) fn reset_failures(&self) {
-        self.failures.store(0, Relaxed);
+        self.consecutive_failures.store(0, Relaxed);
     }
 
     /// Records a failed request, and returns the number of consecutive failures.
     pub(crate) fn record_failure(&self) -> u32 {
-        self.failures.fetch_add(1, Relaxed).saturating_add(1)
+        self.consecutive_failures.fetch_add(1, Relaxed).saturating_add(1)
     }
 }

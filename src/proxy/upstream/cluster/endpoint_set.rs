@@ -17,28 +17,28 @@ use super::endpoint::Endpoint;
 use super::health::Health;
 use super::outlier_detection::{Ejection, may_eject};
 use super::snapshot::{EndpointSnapshot, EndpointState, EndpointStatus};
-use crate::upstream::discovery::address::Address;
+use crate::upstream::discovery::address::EndpointAddress;
 use crate::upstream::load_balancer::ring_hash::HashRing;
 
 /// The maximum number of addresses per target: as many pods as one service has in a large cluster.
-pub(crate) const ADDRESSES_MAX: usize = 5_000;
+pub(crate) const ADDRESSES_PER_TARGET_MAX: usize = 5_000;
 
 /// The endpoints of one upstream, with their health and ejection state.
 #[derive(Debug)]
 pub(crate) struct EndpointSet {
     config: Arc<UpstreamConfig>,
-    members: Vec<Member>,
+    members: Vec<EndpointEntry>,
     /// For each target, whether its first lookup has finished or it needs none.
-    is_lookup_done: Vec<bool>,
+    is_lookup_done_by_target: Vec<bool>,
     ring: Option<Arc<HashRing>>,
 }
 
 #[derive(Debug)]
-struct Member {
+struct EndpointEntry {
     endpoint: Arc<Endpoint>,
     health: Health,
     ejection: Ejection,
-    slow_start_at: Option<Instant>,
+    slow_start_began_at: Option<Instant>,
 }
 
 impl EndpointSet {
@@ -47,17 +47,17 @@ impl EndpointSet {
         let mut endpoints = Self {
             config: Arc::clone(config),
             members: Vec::new(),
-            is_lookup_done: vec![false; config.targets.len()],
+            is_lookup_done_by_target: vec![false; config.targets.len()],
             ring: None,
         };
         for (index, target) in config.targets.iter().enumerate() {
             // The address of a Unix socket is never used.
             let placeholder = target.unix_path().map(|_| IpAddr::from([0; 4]));
             if let Some(ip) = placeholder.or_else(|| target.host.parse().ok()) {
-                endpoints.is_lookup_done[index] = true;
+                endpoints.is_lookup_done_by_target[index] = true;
                 let address = SocketAddr::new(ip, target.port);
                 let endpoint = Endpoint::new(index, target, address.into());
-                endpoints.members.push(Member::new(endpoint, None));
+                endpoints.members.push(EndpointEntry::new(endpoint, None));
             }
         }
         endpoints.rebuild_ring();
@@ -68,19 +68,19 @@ impl EndpointSet {
     pub(crate) fn set_addresses(
         &mut self,
         target: usize,
-        addresses: &[impl Copy + Into<Address>],
+        addresses: &[impl Copy + Into<EndpointAddress>],
         now: Instant,
     ) -> bool {
         let Some(config) = self.config.targets.get(target) else {
             return false;
         };
-        let mut addresses: Vec<Address> = addresses.iter().copied().map(Into::into).collect();
+        let mut addresses: Vec<EndpointAddress> = addresses.iter().copied().map(Into::into).collect();
         // Name servers rotate their answers; the order here must not change with them.
         addresses.sort_unstable();
         addresses.dedup_by_key(|address| address.socket);
-        addresses.truncate(ADDRESSES_MAX);
-        let is_first = !std::mem::replace(&mut self.is_lookup_done[target], true);
-        let is_of_target = |member: &&Member| member.endpoint.target_index == target;
+        addresses.truncate(ADDRESSES_PER_TARGET_MAX);
+        let is_first = !std::mem::replace(&mut self.is_lookup_done_by_target[target], true);
+        let is_of_target = |member: &&EndpointEntry| member.endpoint.target_index == target;
         let known = self.members.iter().filter(is_of_target);
         let known = known.map(|member| member.endpoint.resolved_address);
         if known.eq(addresses.iter().copied()) {
@@ -93,11 +93,11 @@ impl EndpointSet {
         let end = first + self.members.iter().filter(is_of_target).count();
         let previous = self.members.drain(first..end);
         let mut previous: HashMap<_, _> = previous.map(|it| (it.endpoint.resolved_address, it)).collect();
-        let member = |address: Address| {
-            let new = || Member::new(Endpoint::new(target, config, address), slow_start_at);
+        let member = |address: EndpointAddress| {
+            let new = || EndpointEntry::new(Endpoint::new(target, config, address), slow_start_at);
             previous.remove(&address).unwrap_or_else(new)
         };
-        let members: Vec<Member> = addresses.into_iter().map(member).collect();
+        let members: Vec<EndpointEntry> = addresses.into_iter().map(member).collect();
         self.members.splice(first..first, members);
         self.rebuild_ring();
         true
@@ -105,7 +105,7 @@ impl EndpointSet {
 
     /// Records a failed lookup of `target`, which keeps its known addresses. Returns whether this was its first lookup.
     pub(crate) fn record_lookup_failure(&mut self, target: usize) -> bool {
-        let is_lookup_done = self.is_lookup_done.get_mut(target);
+        let is_lookup_done = self.is_lookup_done_by_target.get_mut(target);
         is_lookup_done.is_some_and(|is_lookup_done| !std::mem::replace(is_lookup_done, true))
     }
 
@@ -120,20 +120,20 @@ impl EndpointSet {
             return false;
         };
         let slow_start = self.config.slow_start;
-        let Some(member) = find(&mut self.members, endpoint) else {
+        let Some(member) = find_entry(&mut self.members, endpoint) else {
             return false;
         };
         let changed = member.health.record_check(passed, config);
         if changed && passed {
-            member.slow_start_at = (!slow_start.is_zero()).then_some(now);
+            member.slow_start_began_at = (!slow_start.is_zero()).then_some(now);
         }
         changed
     }
 
     /// Ejects `endpoint` for failed requests, unless too many are ejected already. Returns whether it was ejected.
     pub(crate) fn eject(&mut self, endpoint: &Arc<Endpoint>, now: Instant) -> bool {
-        let ejected = self.ejection_ends().count();
-        let is_standby = |other: &Member| {
+        let ejected = self.ejection_end_times().count();
+        let is_standby = |other: &EndpointEntry| {
             other.endpoint.target_index == endpoint.target_index
                 && other.endpoint.resolved_address.priority > endpoint.resolved_address.priority
                 && other.endpoint.resolved_address.is_routable()
@@ -142,12 +142,12 @@ impl EndpointSet {
         // A standby takes over only once all endpoints before it are ejected.
         let is_allowed = may_eject(ejected, self.members.len(), &self.config.ejection)
             || self.members.iter().any(is_standby);
-        let Some(member) = find(&mut self.members, endpoint) else {
+        let Some(member) = find_entry(&mut self.members, endpoint) else {
             return false;
         };
         // The count restarts either way, so the next ejection attempt follows the same number of failures.
         member.endpoint.reset_failures();
-        if !is_allowed || member.ejection.until().is_some() {
+        if !is_allowed || member.ejection.ends_at().is_some() {
             return false;
         }
         member.ejection.eject(&self.config.ejection, now);
@@ -156,21 +156,21 @@ impl EndpointSet {
 
     /// Ends the ejection of `endpoint` early, because it has answered a request. Returns whether it was ejected.
     pub(crate) fn readmit(&mut self, endpoint: &Arc<Endpoint>, now: Instant) -> bool {
-        let Some(member) = find(&mut self.members, endpoint) else {
+        let Some(member) = find_entry(&mut self.members, endpoint) else {
             return false;
         };
         member.ejection.expire_at(now);
-        self.end_ejections(now)
+        self.end_expired_ejections(now)
     }
 
     /// Readmits the endpoints whose ejection has expired. Returns whether there were any.
-    pub(crate) fn end_ejections(&mut self, now: Instant) -> bool {
+    pub(crate) fn end_expired_ejections(&mut self, now: Instant) -> bool {
         let slow_start_at = (!self.config.slow_start.is_zero()).then_some(now);
         let mut any = false;
         for member in &mut self.members {
             if member.ejection.try_readmit(now) {
                 member.endpoint.reset_failures();
-                member.slow_start_at = slow_start_at;
+                member.slow_start_began_at = slow_start_at;
                 any = true;
             }
         }
@@ -180,16 +180,17 @@ impl EndpointSet {
     /// Returns the current state of all endpoints.
     pub(crate) fn snapshot(&self) -> EndpointSnapshot {
         EndpointSnapshot {
-            endpoints: self.members.iter().map(Member::state).collect(),
+            endpoints: self.members.iter().map(EndpointEntry::state).collect(),
             ring: self.ring.clone(),
-            next_readmission: self.ejection_ends().min(),
-            is_resolving: self.members.is_empty() && self.is_lookup_done.contains(&false),
+            next_readmission_at: self.ejection_end_times().min(),
+            is_awaiting_first_lookup: self.members.is_empty()
+                && self.is_lookup_done_by_target.contains(&false),
         }
     }
 
     /// When each current ejection ends.
-    fn ejection_ends(&self) -> impl Iterator<Item = Instant> {
-        self.members.iter().filter_map(|member| member.ejection.until())
+    fn ejection_end_times(&self) -> impl Iterator<Item = Instant> {
+        self.members.iter().filter_map(|member| member.ejection.ends_at())
     }
 
     fn rebuild_ring(&mut self) {
@@ -201,29 +202,32 @@ impl EndpointSet {
     }
 }
 
-impl Member {
+impl EndpointEntry {
     fn new(endpoint: Endpoint, slow_start_at: Option<Instant>) -> Self {
         Self {
             endpoint: Arc::new(endpoint),
             health: Health::default(),
             ejection: Ejection::default(),
-            slow_start_at,
+            slow_start_began_at: slow_start_at,
         }
     }
 
     fn state(&self) -> EndpointState {
         EndpointState {
             endpoint: Arc::clone(&self.endpoint),
-            status: match (self.health.is_healthy(), self.ejection.until()) {
+            status: match (self.health.is_healthy(), self.ejection.ends_at()) {
                 (false, _) => EndpointStatus::Unhealthy,
                 (true, Some(_)) => EndpointStatus::Ejected,
                 (true, None) => EndpointStatus::Healthy,
             },
-            slow_start_at: self.slow_start_at,
+            slow_start_began_at: self.slow_start_began_at,
         }
     }
 }
 
-fn find<'m>(members: &'m mut [Member], endpoint: &Arc<Endpoint>) -> Option<&'m mut Member> {
+fn find_entry<'m>(
+    members: &'m mut [EndpointEntry],
+    endpoint: &Arc<Endpoint>,
+) -> Option<&'m mut EndpointEntry> {
     members.iter_mut().find(|it| Arc::ptr_eq(&it.endpoint, endpoint))
 }

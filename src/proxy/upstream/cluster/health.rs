@@ -69,7 +69,7 @@ mod tests {
     }
 
     /// The states after each check: `+` passed, `-` failed.
-    fn states_after(checks: &str) -> String {
+    fn health_after_each_check(checks: &str) -> String {
         let mut health = Health::default();
         let state = |check| {
             health.record_check(check == '+', &config());
@@ -80,8 +80,8 @@ mod tests {
 
     #[test]
     fn it_takes_several_checks_in_a_row_to_change_but_one_to_learn() {
-        assert_eq!(states_after("+--+---"), "HHHHHHu");
-        assert_eq!(states_after("-+-++--"), "uuuuHHH");
-        assert_eq!(states_after("-"), "u");
+        assert_eq!(health_after_each_check("+--+---"), "HHHHHHu");
+        assert_eq!(health_after_each_check("-+-++--"), "uuuuHHH");
+        assert_eq!(health_after_each_check("-"), "u");
     }
 }

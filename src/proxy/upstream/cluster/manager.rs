@@ -35,7 +35,7 @@ impl Upstreams {
 
     /// Sets the source of addresses for `service:` targets, also for later configurations. Call it once, before the background
     /// tasks start.
-    pub(crate) fn set_services(&self, addresses: watch::Receiver<ServiceAddresses>) {
+    pub(crate) fn set_service_addresses(&self, addresses: watch::Receiver<ServiceAddresses>) {
         let _ = self.service_addresses.set(addresses);
     }
 
@@ -50,8 +50,9 @@ impl Upstreams {
         let state = |config: &UpstreamConfig| {
             let known = named.get(config.name.as_str()).copied();
             let kept = known.filter(|state| *state.config == *config && !state.has_tls_files());
-            kept.cloned()
-                .unwrap_or_else(|| Arc::new(UpstreamState::new(config, workers).inherit(known, now)))
+            kept.cloned().unwrap_or_else(|| {
+                Arc::new(UpstreamState::new(config, workers).inherit_counters_and_dns(known, now))
+            })
         };
         Self {
             states: configs.iter().map(state).collect(),
@@ -61,10 +62,10 @@ impl Upstreams {
     }
 
     /// Waits until each upstream has endpoints, or all its names have been looked up.
-    pub(crate) async fn wait_for_lookups(&self) {
+    pub(crate) async fn wait_for_first_lookups(&self) {
         for state in &self.states {
-            let mut changes = state.changes();
-            while state.snapshot().is_resolving && changes.changed().await.is_ok() {}
+            let mut changes = state.endpoint_changes();
+            while state.snapshot().is_awaiting_first_lookup && changes.changed().await.is_ok() {}
         }
     }
 
@@ -87,7 +88,7 @@ impl Upstreams {
         let now = std::time::Instant::now();
         let states = self.states.iter();
         states.filter_map(move |state| {
-            let reason = state.failure_streak.reason(now);
+            let reason = state.failure_streak.reportable_reason(now);
             reason.map(|why| (state.config.name.clone(), why))
         })
     }

@@ -7,7 +7,7 @@ use weir_config::EjectionConfig;
 /// The ejection state of one endpoint, and its number of consecutive ejections.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Ejection {
-    until: Option<Instant>,
+    ends_at: Option<Instant>,
     /// The end of the last ejection.
     readmitted_at: Option<Instant>,
     count: u32,
@@ -15,8 +15,8 @@ pub(crate) struct Ejection {
 
 impl Ejection {
     /// Returns the end of the current ejection, or `None` if the endpoint is not ejected.
-    pub(crate) fn until(self) -> Option<Instant> {
-        self.until
+    pub(crate) fn ends_at(self) -> Option<Instant> {
+        self.ends_at
     }
 
     /// Ejects the endpoint at `now`, for the base time multiplied by its ejection count. Each base time since the last
@@ -27,19 +27,19 @@ impl Ejection {
         let decay = u32::try_from(decay.unwrap_or(0)).unwrap_or(u32::MAX);
         self.count = self.count.saturating_sub(decay).saturating_add(1);
         let time = config.base_time.saturating_mul(self.count).min(config.max_time);
-        self.until = Some(now + time);
+        self.ends_at = Some(now + time);
     }
 
     /// Makes a current ejection expire at `now`.
     pub(crate) fn expire_at(&mut self, now: Instant) {
-        self.until = self.until.map(|until| until.min(now));
+        self.ends_at = self.ends_at.map(|until| until.min(now));
     }
 
     /// Ends the ejection if it has expired, and returns whether it did.
     pub(crate) fn try_readmit(&mut self, now: Instant) -> bool {
-        let is_over = self.until.is_some_and(|until| until <= now);
+        let is_over = self.ends_at.is_some_and(|until| until <= now);
         if is_over {
-            self.readmitted_at = self.until.take();
+            self.readmitted_at = self.ends_at.take();
         }
         is_over
     }
@@ -58,14 +58,14 @@ mod tests {
 
     use super::*;
 
-    const BASE: Duration = Duration::from_secs(10);
+    const BASE_EJECTION_TIME: Duration = Duration::from_secs(10);
 
     fn config(share_max_permille: u32) -> EjectionConfig {
         EjectionConfig {
             failures: 5,
             statuses: Vec::new(),
-            base_time: BASE,
-            max_time: BASE * 3,
+            base_time: BASE_EJECTION_TIME,
+            max_time: BASE_EJECTION_TIME * 3,
             share_max_permille,
         }
     }
@@ -77,22 +77,22 @@ mod tests {
         let mut now = Instant::now();
         for factor in [1, 2, 3, 3] {
             ejection.eject(&config, now);
-            assert!(!ejection.try_readmit(now + BASE * factor - Duration::from_nanos(1)));
-            now += BASE * factor;
+            assert!(!ejection.try_readmit(now + BASE_EJECTION_TIME * factor - Duration::from_nanos(1)));
+            now += BASE_EJECTION_TIME * factor;
             assert!(
-                ejection.try_readmit(now) && ejection.until().is_none(),
+                ejection.try_readmit(now) && ejection.ends_at().is_none(),
                 "{factor}"
             );
         }
         // Four times in a row, less two good base times.
-        now += BASE * 2;
+        now += BASE_EJECTION_TIME * 2;
         ejection.eject(&config, now);
-        assert_eq!(ejection.until(), Some(now + BASE * 3));
-        now += BASE * 3;
+        assert_eq!(ejection.ends_at(), Some(now + BASE_EJECTION_TIME * 3));
+        now += BASE_EJECTION_TIME * 3;
         assert!(ejection.try_readmit(now));
-        now += BASE * 100;
+        now += BASE_EJECTION_TIME * 100;
         ejection.eject(&config, now);
-        assert_eq!(ejection.until(), Some(now + BASE));
+        assert_eq!(ejection.ends_at(), Some(now + BASE_EJECTION_TIME));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 #[derive(Debug)]
 pub(crate) struct RetryBudget {
     active_retries: AtomicU32,
-    share_permille: u32,
+    retry_ratio_permille: u32,
     retries_min: u32,
 }
 
@@ -17,14 +17,14 @@ impl RetryBudget {
     pub(crate) fn new(permille: u32, min: u32) -> Self {
         Self {
             active_retries: AtomicU32::new(0),
-            share_permille: permille,
+            retry_ratio_permille: permille,
             retries_min: min,
         }
     }
 
     /// Returns a permit for one more retry, if the budget for `in_flight` requests allows it.
     pub(crate) fn try_acquire(&self, in_flight: u64) -> Option<RetryPermit<'_>> {
-        let share = in_flight.saturating_mul(u64::from(self.share_permille)) / 1000;
+        let share = in_flight.saturating_mul(u64::from(self.retry_ratio_permille)) / 1000;
         let max = share.max(u64::from(self.retries_min));
         let increment = |now: u32| (u64::from(now) < max).then_some(now + 1);
         self.active_retries

@@ -27,9 +27,9 @@ pub(crate) struct EndpointSnapshot {
     /// The hash ring, if requests are balanced by key.
     pub(crate) ring: Option<Arc<HashRing>>,
     /// The time at which the earliest ejection ends.
-    pub(crate) next_readmission: Option<Instant>,
+    pub(crate) next_readmission_at: Option<Instant>,
     /// Whether no endpoint is known, and a name has not been looked up yet.
-    pub(crate) is_resolving: bool,
+    pub(crate) is_awaiting_first_lookup: bool,
 }
 
 /// The state of one endpoint in a snapshot.
@@ -38,12 +38,12 @@ pub(crate) struct EndpointState {
     pub(crate) endpoint: Arc<Endpoint>,
     pub(crate) status: EndpointStatus,
     /// The time at which the endpoint's slow start began, if it has one.
-    pub(crate) slow_start_at: Option<Instant>,
+    pub(crate) slow_start_began_at: Option<Instant>,
 }
 
 /// The weights of a snapshot's endpoints at one time.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Weights {
+pub(crate) struct EndpointWeights {
     /// The weight of each endpoint, in order. Endpoints with weight zero are not used.
     pub(crate) values: Vec<u32>,
     /// The time of the next change: a slow start step, or the end of an ejection.
@@ -72,7 +72,7 @@ impl EndpointSnapshot {
     }
 
     /// Returns the weight of each endpoint at `now`.
-    pub(crate) fn weights(&self, slow_start: Duration, now: Instant) -> Weights {
+    pub(crate) fn weights(&self, slow_start: Duration, now: Instant) -> EndpointWeights {
         let panic = self.is_panic_mode();
         let availability_filter = self.availability_filter();
         let is_candidate = |state: &EndpointState| panic || availability_filter(state);
@@ -91,7 +91,9 @@ impl EndpointSnapshot {
             if panic {
                 return full;
             }
-            let age = state.slow_start_at.map(|at| now.saturating_duration_since(at));
+            let age = state
+                .slow_start_began_at
+                .map(|at| now.saturating_duration_since(at));
             match age.filter(|age| *age < slow_start) {
                 None => full,
                 Some(age) => {
@@ -104,9 +106,9 @@ impl EndpointSnapshot {
         };
         let values = self.endpoints.iter().map(weight).collect();
         let step = warming.then(|| now + slow_start / SLOW_START_STEPS);
-        Weights {
+        EndpointWeights {
             values,
-            valid_until: [self.next_readmission, step].into_iter().flatten().min(),
+            valid_until: [self.next_readmission_at, step].into_iter().flatten().min(),
         }
     }
 }

@@ -19,25 +19,25 @@ use super::endpoint_set::EndpointSet;
 use super::retry_budget::RetryBudget;
 use super::snapshot::{EndpointSnapshot, EndpointState, EndpointStatus};
 use super::stats::{EndpointStats, UpstreamStats};
-use super::target::TargetInfo;
+use super::target::TargetAddressing;
 use crate::telemetry::metrics::{Count, UpstreamFailure, add_all};
 use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerTrust, TlsError};
-use crate::upstream::discovery::dns::{self, Resolution};
+use crate::upstream::discovery::dns::{self, DnsAnswers};
 
 /// The state of one upstream that all workers share.
 pub(crate) struct UpstreamState {
     pub(crate) config: Arc<UpstreamConfig>,
     /// The precomputed data of each target, in configuration order.
-    pub(crate) targets: Vec<TargetInfo>,
+    pub(crate) targets: Vec<TargetAddressing>,
     pub(crate) retry_budget: RetryBudget,
     pub(crate) failure_streak: FailureStreak,
     endpoints: Mutex<EndpointSet>,
     /// The last DNS answers, by target index.
-    dns_answers: Mutex<HashMap<usize, Resolution>>,
+    dns_answers: Mutex<HashMap<usize, DnsAnswers>>,
     snapshot: ArcSwap<EndpointSnapshot>,
-    generation: AtomicU64,
-    changes: watch::Sender<()>,
-    ejections: Arc<AtomicU64>,
+    endpoints_generation: AtomicU64,
+    endpoint_changes: watch::Sender<()>,
+    ejection_count: Arc<AtomicU64>,
     /// The TLS connector for `https` targets, once it is loaded.
     tls: ArcSwapOption<ClientTls>,
     counters: Arc<[WorkerCounters]>,
@@ -48,14 +48,14 @@ pub(crate) struct UpstreamState {
 #[repr(align(128))]
 pub(crate) struct WorkerCounters {
     /// Requests in flight, from their first attempt to the end of their response.
-    pub(crate) in_flight: Count,
+    pub(crate) requests_in_flight: Count,
     pub(crate) retries: Count,
     /// Retries that the budget did not allow.
-    pub(crate) retries_denied: Count,
+    pub(crate) retries_over_budget: Count,
     /// Requests rejected because too many were waiting for a connection.
-    pub(crate) pending_overflow: Count,
+    pub(crate) pending_queue_overflows: Count,
     /// Requests that timed out waiting for a connection.
-    pub(crate) pending_timed_out: Count,
+    pub(crate) pending_queue_timeouts: Count,
     failures: [Count; UpstreamFailure::ALL.len()],
 }
 
@@ -70,7 +70,7 @@ impl UpstreamState {
     pub(crate) fn new(config: &UpstreamConfig, workers: usize) -> Self {
         let config = Arc::new(config.clone());
         let endpoints = EndpointSet::new(&config);
-        let target = |target| TargetInfo::new(target, &config);
+        let target = |target| TargetAddressing::new(target, &config);
         Self {
             targets: config.targets.iter().map(target).collect(),
             retry_budget: RetryBudget::new(config.retries.budget_permille, config.retries.budget_min),
@@ -78,9 +78,9 @@ impl UpstreamState {
             endpoints: Mutex::new(endpoints),
             dns_answers: Mutex::default(),
             failure_streak: FailureStreak::default(),
-            generation: AtomicU64::new(0),
-            changes: watch::channel(()).0,
-            ejections: Arc::default(),
+            endpoints_generation: AtomicU64::new(0),
+            endpoint_changes: watch::channel(()).0,
+            ejection_count: Arc::default(),
             tls: ArcSwapOption::empty(),
             counters: (0..workers.max(1)).map(|_| WorkerCounters::default()).collect(),
             config,
@@ -88,9 +88,9 @@ impl UpstreamState {
     }
 
     /// Inherits the counters and the DNS answers of the upstream that had the same name before a reload.
-    pub(crate) fn inherit(mut self, previous: Option<&Arc<Self>>, now: Instant) -> Self {
+    pub(crate) fn inherit_counters_and_dns(mut self, previous: Option<&Arc<Self>>, now: Instant) -> Self {
         let Some(previous) = previous else { return self };
-        self.ejections = Arc::clone(&previous.ejections);
+        self.ejection_count = Arc::clone(&previous.ejection_count);
         self.counters = Arc::clone(&previous.counters);
         let previous_names: HashMap<_, _> = dns::dns_targets(&previous.config)
             .map(|(target, host)| ((host, previous.config.targets[target].port), target))
@@ -99,21 +99,21 @@ impl UpstreamState {
             let Some(same) = previous_names.get(&(host, self.config.targets[target].port)) else {
                 continue;
             };
-            let resolution = previous.resolution(*same);
-            if let Some(addresses) = &resolution.addresses {
+            let resolution = previous.dns_answers_for(*same);
+            if let Some(addresses) = &resolution.endpoint_addresses {
                 self.update(|endpoints| endpoints.set_addresses(target, addresses, now));
             }
-            self.set_resolution(target, resolution);
+            self.set_dns_answers(target, resolution);
         }
         self
     }
 
-    pub(crate) fn resolution(&self, target: usize) -> Resolution {
+    pub(crate) fn dns_answers_for(&self, target: usize) -> DnsAnswers {
         let dns_answers = self.dns_answers.lock().unwrap_or_else(PoisonError::into_inner);
         dns_answers.get(&target).cloned().unwrap_or_default()
     }
 
-    pub(crate) fn set_resolution(&self, target: usize, resolution: Resolution) {
+    pub(crate) fn set_dns_answers(&self, target: usize, resolution: DnsAnswers) {
         let mut dns_answers = self.dns_answers.lock().unwrap_or_else(PoisonError::into_inner);
         dns_answers.insert(target, resolution);
     }
@@ -140,11 +140,14 @@ impl UpstreamState {
         let identity = tls.certificate.as_ref().zip(tls.key.as_ref());
         let options = ClientTlsOptions {
             trust,
-            identity: identity.map(|(cert, key)| ClientIdentity { cert, key }),
-            http2: self.config.protocol != UpstreamProtocol::Http1,
+            identity: identity.map(|(cert, key)| ClientIdentity {
+                cert_path: cert,
+                key_path: key,
+            }),
+            offers_http2: self.config.protocol != UpstreamProtocol::Http1,
         };
         let known = self.tls.load();
-        let loaded = ClientTls::load(&options, known.as_deref())?;
+        let loaded = ClientTls::load_if_changed(&options, known.as_deref())?;
         let is_new = loaded.is_some();
         if is_new {
             self.tls.store(loaded.map(Arc::new));
@@ -158,8 +161,8 @@ impl UpstreamState {
     }
 
     /// Returns a number that increases whenever the endpoints or their states change.
-    pub(crate) fn generation(&self) -> u64 {
-        self.generation.load(Acquire)
+    pub(crate) fn endpoints_generation(&self) -> u64 {
+        self.endpoints_generation.load(Acquire)
     }
 
     pub(crate) fn snapshot(&self) -> Arc<EndpointSnapshot> {
@@ -167,8 +170,8 @@ impl UpstreamState {
     }
 
     /// Returns a receiver that is notified of every later change.
-    pub(crate) fn changes(&self) -> watch::Receiver<()> {
-        self.changes.subscribe()
+    pub(crate) fn endpoint_changes(&self) -> watch::Receiver<()> {
+        self.endpoint_changes.subscribe()
     }
 
     /// Applies a function to the endpoints. If it returns true, publishes a new snapshot and notifies all subscribers.
@@ -177,8 +180,8 @@ impl UpstreamState {
         let changed = change(&mut endpoints);
         if changed {
             self.snapshot.store(Arc::new(endpoints.snapshot()));
-            self.generation.fetch_add(1, Release);
-            self.changes.send_replace(());
+            self.endpoints_generation.fetch_add(1, Release);
+            self.endpoint_changes.send_replace(());
         }
         changed
     }
@@ -190,7 +193,7 @@ impl UpstreamState {
             return;
         }
         if self.update(|endpoints| endpoints.eject(endpoint, now())) {
-            self.ejections.fetch_add(1, Relaxed);
+            self.ejection_count.fetch_add(1, Relaxed);
             weir_telemetry::log::warn!(
                 upstream = self.config.name,
                 endpoint = endpoint.name,
@@ -202,7 +205,7 @@ impl UpstreamState {
     /// Ends the ejection of `endpoint`, which has served a request that others could not.
     #[cold]
     pub(crate) fn readmit(&self, endpoint: &Arc<Endpoint>, now: Instant) {
-        if self.snapshot.load().next_readmission.is_some() {
+        if self.snapshot.load().next_readmission_at.is_some() {
             self.update(|endpoints| endpoints.readmit(endpoint, now));
         }
     }
@@ -213,8 +216,11 @@ impl UpstreamState {
     }
 
     /// Requests in flight from all workers.
-    pub(crate) fn in_flight(&self) -> u64 {
-        self.counters.iter().map(|worker| worker.in_flight.get()).sum()
+    pub(crate) fn requests_in_flight(&self) -> u64 {
+        self.counters
+            .iter()
+            .map(|worker| worker.requests_in_flight.get())
+            .sum()
     }
 
     /// Returns the upstream's statistics.
@@ -236,12 +242,12 @@ impl UpstreamState {
             name: self.config.name.clone(),
             endpoints: snapshot.endpoints.iter().map(endpoint).collect(),
             is_panic: snapshot.is_panic_mode(),
-            in_flight: self.in_flight(),
-            ejections: self.ejections.load(Relaxed),
+            in_flight: self.requests_in_flight(),
+            ejections: self.ejection_count.load(Relaxed),
             retries: sum(|counters| &counters.retries),
-            retries_refused: sum(|counters| &counters.retries_denied),
-            pending_refused: sum(|counters| &counters.pending_overflow),
-            pending_timed_out: sum(|counters| &counters.pending_timed_out),
+            retries_refused: sum(|counters| &counters.retries_over_budget),
+            pending_refused: sum(|counters| &counters.pending_queue_overflows),
+            pending_timed_out: sum(|counters| &counters.pending_queue_timeouts),
             failures,
         }
     }

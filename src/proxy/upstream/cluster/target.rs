@@ -11,14 +11,14 @@ use weir_config::{Target, UpstreamConfig, UpstreamProtocol};
 use crate::protocol::headers::hop_by_hop::has_header;
 
 /// The precomputed data for addressing requests to one target.
-pub(crate) struct TargetInfo {
+pub(crate) struct TargetAddressing {
     /// The prefix for request paths.
     base_path: String,
     /// The authority for requests without a host: `host`, with `:port` unless it is the scheme's default.
     authority: HeaderValue,
     scheme: Scheme,
     /// The target's HTTP version; `None` if ALPN negotiates it.
-    pub(crate) version: Option<HttpVersion>,
+    pub(crate) http_version: Option<HttpVersion>,
 }
 
 /// The HTTP version of an upstream connection.
@@ -28,7 +28,7 @@ pub(crate) enum HttpVersion {
     Http2,
 }
 
-impl TargetInfo {
+impl TargetAddressing {
     pub(crate) fn new(target: &Target, config: &UpstreamConfig) -> Self {
         let is_implied = target.port == if target.tls { 443 } else { 80 };
         let authority = match (target.host.parse::<IpAddr>(), is_implied) {
@@ -41,7 +41,7 @@ impl TargetInfo {
             base_path: target.base_path.clone(),
             authority: HeaderValue::try_from(authority).expect("a checked host is visible ASCII"),
             scheme: if target.tls { Scheme::HTTPS } else { Scheme::HTTP },
-            version: match config.protocol {
+            http_version: match config.protocol {
                 UpstreamProtocol::Http1 => Some(HttpVersion::Http1),
                 UpstreamProtocol::Http2 => Some(HttpVersion::Http2),
                 UpstreamProtocol::Auto => None,
@@ -50,31 +50,31 @@ impl TargetInfo {
     }
 
     /// Prepares `request` for a connection with the given HTTP version, and appends `path` to the target's base path.
-    pub(crate) fn prepare<B: Body>(
+    pub(crate) fn prepare_request<B: Body>(
         &self,
         request: &mut Request<B>,
         path: &PathAndQuery,
         version: HttpVersion,
     ) {
-        self.prepare_without_base(request, join_base_path(&self.base_path, path), version);
+        self.prepare_without_base_path(request, join_base_path(&self.base_path, path), version);
     }
 
     /// Prepares `request` for a connection with the given HTTP version, and uses `path` without the base path.
-    pub(crate) fn prepare_without_base<B: Body>(
+    pub(crate) fn prepare_without_base_path<B: Body>(
         &self,
         request: &mut Request<B>,
         path: PathAndQuery,
         version: HttpVersion,
     ) {
         match version {
-            HttpVersion::Http1 => self.prepare_http1(request, path),
-            HttpVersion::Http2 => self.prepare_http2(request, path),
+            HttpVersion::Http1 => self.prepare_http1_request(request, path),
+            HttpVersion::Http2 => self.prepare_http2_request(request, path),
         }
     }
 
     /// Sets the origin-form target (RFC 9112 §3.2.1), `Host`, and chunked framing for a body of unknown length. An empty body
     /// gets `Content-Length: 0` if the method expects content (RFC 9110 §8.6).
-    fn prepare_http1<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
+    fn prepare_http1_request<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
         *request.uri_mut() = Uri::from(path);
         if request.body().is_end_stream() && expects_body(request.method()) {
             let none = HeaderValue::from_static("0");
@@ -92,7 +92,7 @@ impl TargetInfo {
 
     /// Moves `Host` to `:authority`, and removes connection-specific headers (RFC 9113 §8.2.2, §8.3.1). `TE: trailers` stays,
     /// because it is allowed and gRPC requires it.
-    fn prepare_http2<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
+    fn prepare_http2_request<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
         let length = request.body().size_hint().exact();
         let length = length.filter(|length| *length > 0 || expects_body(request.method()));
         let headers = request.headers_mut();
@@ -131,14 +131,14 @@ mod tests {
 
     use super::*;
 
-    fn target(url: &str) -> TargetInfo {
+    fn parse_target(url: &str) -> TargetAddressing {
         let yaml = format!("node_id: a\nupstreams: [{{name: u, targets: ['{url}']}}]\n");
         let config = Config::from_yaml("test", &yaml).unwrap();
         let upstream = &config.upstreams[0];
-        TargetInfo::new(&upstream.targets[0], upstream)
+        TargetAddressing::new(&upstream.targets[0], upstream)
     }
 
-    fn prepared(url: &str, host: Option<&str>, version: HttpVersion) -> Request<Empty<Bytes>> {
+    fn prepared_request(url: &str, host: Option<&str>, version: HttpVersion) -> Request<Empty<Bytes>> {
         let mut request = Request::new(Empty::new());
         let headers = request.headers_mut();
         if let Some(host) = host {
@@ -146,13 +146,13 @@ mod tests {
         }
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
         headers.insert(header::CONNECTION, HeaderValue::from_static("te"));
-        target(url).prepare(&mut request, &PathAndQuery::from_static("/x?y"), version);
+        parse_target(url).prepare_request(&mut request, &PathAndQuery::from_static("/x?y"), version);
         request
     }
 
     #[test]
     fn http1_gets_origin_form_and_a_host() {
-        let request = prepared("http://app.test:81/base", None, HttpVersion::Http1);
+        let request = prepared_request("http://app.test:81/base", None, HttpVersion::Http1);
         assert_eq!(request.uri(), "/base/x?y");
         assert_eq!(request.headers()[header::HOST], "app.test:81");
         for (url, host) in [
@@ -162,11 +162,11 @@ mod tests {
             ("http://[::1]", "[::1]"),
         ] {
             assert_eq!(
-                prepared(url, None, HttpVersion::Http1).headers()[header::HOST],
+                prepared_request(url, None, HttpVersion::Http1).headers()[header::HOST],
                 host
             );
         }
-        let request = prepared("http://app.test:81", Some("shop.test"), HttpVersion::Http1);
+        let request = prepared_request("http://app.test:81", Some("shop.test"), HttpVersion::Http1);
         assert_eq!(
             (
                 request.uri().to_string().as_str(),
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn http2_gets_an_authority_and_nothing_that_concerns_one_connection() {
-        let request = prepared(
+        let request = prepared_request(
             "https://app.test/base",
             Some("shop.test:8443"),
             HttpVersion::Http2,
@@ -190,7 +190,7 @@ mod tests {
         );
         assert_eq!(request.headers()[header::TE], "trailers");
         // What no URI can hold falls back to the target.
-        let request = prepared("http://[::1]:81", Some("a:b:c"), HttpVersion::Http2);
+        let request = prepared_request("http://[::1]:81", Some("a:b:c"), HttpVersion::Http2);
         assert_eq!(request.uri(), "http://[::1]:81/x?y");
     }
 }

@@ -9,35 +9,35 @@ use weir_io::resolver::SrvTarget;
 const WEIGHT_MAX: f64 = 100.0;
 
 /// Added to the priority of an unroutable address.
-const UNROUTABLE_PENALTY: u32 = 1 << u16::BITS;
+const UNROUTABLE_PRIORITY_PENALTY: u32 = 1 << u16::BITS;
 
 /// One address of a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Address {
+pub(crate) struct EndpointAddress {
     pub(crate) socket: SocketAddr,
     /// Among a target's available addresses, those with the lowest value get the requests. The others are standbys.
     pub(crate) priority: u32,
     /// The multiplier for the target's weight.
     pub(crate) weight: u32,
     /// Whether the target has this IP address with another port too.
-    pub(crate) shares_ip: bool,
+    pub(crate) shares_ip_with_sibling: bool,
 }
 
-impl From<SocketAddr> for Address {
+impl From<SocketAddr> for EndpointAddress {
     fn from(socket: SocketAddr) -> Self {
         Self {
             socket,
             priority: 0,
             weight: 1,
-            shares_ip: false,
+            shares_ip_with_sibling: false,
         }
     }
 }
 
-impl Address {
+impl EndpointAddress {
     /// Creates an address. One to which this host has no route ranks behind all SRV priorities (RFC 6724 §6, rule 1).
     pub(crate) fn new(socket: SocketAddr, priority: u16, is_routable: impl Fn(SocketAddr) -> bool) -> Self {
-        let penalty = u32::from(!is_routable(socket)) * UNROUTABLE_PENALTY;
+        let penalty = u32::from(!is_routable(socket)) * UNROUTABLE_PRIORITY_PENALTY;
         Self {
             priority: u32::from(priority) + penalty,
             ..socket.into()
@@ -45,17 +45,20 @@ impl Address {
     }
 
     pub(crate) fn is_routable(self) -> bool {
-        self.priority < UNROUTABLE_PENALTY
+        self.priority < UNROUTABLE_PRIORITY_PENALTY
     }
 }
 
 /// Converts SRV records. A weight is the share of a record within its priority (RFC 2782), so its addresses divide it.
-pub(crate) fn from_srv(targets: &[SrvTarget], is_routable: impl Fn(SocketAddr) -> bool) -> Vec<Address> {
+pub(crate) fn from_srv(
+    targets: &[SrvTarget],
+    is_routable: impl Fn(SocketAddr) -> bool,
+) -> Vec<EndpointAddress> {
     // By priority and address: the shares by weight, and those if all records had the same weight.
     let mut priorities = BTreeMap::<u32, BTreeMap<SocketAddr, (f64, f64)>>::new();
     let mut ports = HashMap::new();
     for target in targets {
-        let ranked = |socket: &SocketAddr| Address::new(*socket, target.priority, &is_routable);
+        let ranked = |socket: &SocketAddr| EndpointAddress::new(*socket, target.priority, &is_routable);
         let addresses: Vec<_> = target.addresses.iter().map(ranked).collect();
         let routable = addresses.iter().filter(|address| address.is_routable()).count();
         for address in &addresses {
@@ -81,11 +84,11 @@ pub(crate) fn from_srv(targets: &[SrvTarget], is_routable: impl Fn(SocketAddr) -
         let weight = |shares: &(f64, f64)| (share(shares) * WEIGHT_MAX / heaviest).round().max(1.0) as u32;
         // Equal weights become 1, as for addresses without SRV records.
         let is_even = shares.values().all(|it| f64::from(weight(it)) >= WEIGHT_MAX);
-        addresses.extend(shares.iter().map(|(socket, shares)| Address {
+        addresses.extend(shares.iter().map(|(socket, shares)| EndpointAddress {
             socket: *socket,
             priority,
             weight: if is_even { 1 } else { weight(shares) },
-            shares_ip: ports.get(&socket.ip()).is_some_and(|(_, is_shared)| *is_shared),
+            shares_ip_with_sibling: ports.get(&socket.ip()).is_some_and(|(_, is_shared)| *is_shared),
         }));
     }
     addresses
@@ -99,7 +102,7 @@ mod tests {
     use super::*;
 
     /// Converts records of a priority, a weight and hosts. Hosts from 200 are unroutable.
-    fn convert(records: &[(u16, u16, &[u8])]) -> Vec<Address> {
+    fn addresses_from_srv_tuples(records: &[(u16, u16, &[u8])]) -> Vec<EndpointAddress> {
         let target = |&(priority, weight, hosts): &(u16, u16, &[u8])| SrvTarget {
             host: String::new(),
             addresses: hosts.iter().map(|host| ([10, 0, 0, *host], 80).into()).collect(),
@@ -113,7 +116,10 @@ mod tests {
     #[test]
     fn srv_weights_are_shares_of_records_and_never_become_zero() {
         let weights = |records: &[(u16, u16, &[u8])]| -> Vec<u32> {
-            convert(records).iter().map(|address| address.weight).collect()
+            addresses_from_srv_tuples(records)
+                .iter()
+                .map(|address| address.weight)
+                .collect()
         };
         assert_eq!(weights(&[(0, 0, &[1]), (0, 0, &[2])]), [1, 1]);
         assert_eq!(weights(&[(0, 33, &[1]), (0, 33, &[2])]), [1, 1]);
@@ -142,14 +148,14 @@ mod tests {
                 .iter()
                 .map(|hosts| (rng.random_range(0..2), rng.random_range(1..=u16::MAX), &hosts[..]))
                 .collect();
-            let addresses = convert(&records);
+            let addresses = addresses_from_srv_tuples(&records);
             for &(priority, weight, hosts) in &records {
                 let peers = records.iter().filter(|record| record.0 == priority);
                 let expected = f64::from(weight) / peers.map(|record| f64::from(record.1)).sum::<f64>();
                 let group = addresses
                     .iter()
                     .filter(|address| address.priority == u32::from(priority));
-                let is_own = |address: &&Address| {
+                let is_own = |address: &&EndpointAddress| {
                     hosts
                         .iter()
                         .any(|host| address.socket == ([10, 0, 0, *host], 80).into())

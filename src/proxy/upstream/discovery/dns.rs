@@ -18,8 +18,8 @@ use weir_config::{DnsConfig, UpstreamConfig};
 use weir_io::resolver::{NameServers, SrvTarget, look_up, look_up_targets};
 use weir_io::sockets::is_routable;
 
-use super::address::{self, Address};
-use crate::upstream::cluster::endpoint_set::ADDRESSES_MAX;
+use super::address::{self, EndpointAddress};
+use crate::upstream::cluster::endpoint_set::ADDRESSES_PER_TARGET_MAX;
 use crate::upstream::cluster::state::UpstreamState;
 
 /// Computes the delay until the next lookup of a name. Pure.
@@ -27,7 +27,7 @@ use crate::upstream::cluster::state::UpstreamState;
 struct LookupSchedule {
     ttl_min: Duration,
     ttl_max: Duration,
-    failures: u32,
+    consecutive_failures: u32,
 }
 
 impl LookupSchedule {
@@ -35,13 +35,13 @@ impl LookupSchedule {
         Self {
             ttl_min: dns.ttl_min,
             ttl_max: dns.ttl_max,
-            failures: 0,
+            consecutive_failures: 0,
         }
     }
 
     /// Returns the delay after an answer with `ttl`.
     fn delay_after_answer(&mut self, ttl: Duration) -> Duration {
-        self.failures = 0;
+        self.consecutive_failures = 0;
         ttl.clamp(self.ttl_min, self.ttl_max)
     }
 
@@ -52,8 +52,10 @@ impl LookupSchedule {
 
     /// Returns the delay after a failure. It backs off exponentially, so that a failing name server can recover.
     fn delay_after_failure(&mut self, rng: &mut impl RngCore) -> Duration {
-        let pause = self.ttl_min.saturating_mul(1 << self.failures.min(16));
-        self.failures = self.failures.saturating_add(1);
+        let pause = self
+            .ttl_min
+            .saturating_mul(1 << self.consecutive_failures.min(16));
+        self.consecutive_failures = self.consecutive_failures.saturating_add(1);
         let pause = pause.min(self.ttl_max);
         // Jitter spreads the retries of names that failed together.
         pause.mul_f64(rng.random_range(0.75..=1.0))
@@ -62,13 +64,13 @@ impl LookupSchedule {
 
 /// The last usable answers for one target. They outlive reloads, because the next lookup can fail.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Resolution {
+pub(crate) struct DnsAnswers {
     /// The addresses of the name itself.
     ips: Vec<IpAddr>,
     /// The SRV targets, while SRV records define the endpoints.
     srv_targets: Option<Vec<SrvTarget>>,
     /// The endpoints that result, once there has been an answer.
-    pub(crate) addresses: Option<Vec<Address>>,
+    pub(crate) endpoint_addresses: Option<Vec<EndpointAddress>>,
 }
 
 /// Returns the index and host name of each target that needs DNS resolution.
@@ -91,16 +93,16 @@ pub(crate) async fn resolve_loop(
     let mut schedule = LookupSchedule::new(&dns);
     let mut rng = SmallRng::from_os_rng();
     let port = state.config.targets[target].port;
-    let Resolution {
+    let DnsAnswers {
         ips: mut known,
         srv_targets: mut targets,
-        addresses: mut last,
-    } = state.resolution(target);
+        endpoint_addresses: mut last,
+    } = state.dns_answers_for(target);
     loop {
         let resolver = servers.borrow_mut().resolver();
         let previous = targets.as_deref().unwrap_or_default();
         let service = match dns.srv {
-            true => look_up_targets(&resolver, &name, ADDRESSES_MAX, previous).await,
+            true => look_up_targets(&resolver, &name, ADDRESSES_PER_TARGET_MAX, previous).await,
             false => Ok(None),
         };
         // The new addresses with their TTL, and the reason if there are none or some are old.
@@ -120,7 +122,8 @@ pub(crate) async fn resolve_loop(
             absent => match look_up(&resolver, &name, &known).await {
                 Ok(found) => {
                     (known, targets) = (found.addresses, None);
-                    let address = |ip: &IpAddr| Address::new(SocketAddr::new(*ip, port), 0, is_routable);
+                    let address =
+                        |ip: &IpAddr| EndpointAddress::new(SocketAddr::new(*ip, port), 0, is_routable);
                     let srv_error = absent.err().map(|error| format!("SRV query: {error}"));
                     let failed = found.error.or(srv_error);
                     (Some((known.iter().map(address).collect(), found.ttl)), failed)
@@ -128,7 +131,7 @@ pub(crate) async fn resolve_loop(
                 Err(error) => (None, Some(error.to_string())),
             },
         };
-        if let Some(error) = failed.as_deref().filter(|_| schedule.failures == 0) {
+        if let Some(error) = failed.as_deref().filter(|_| schedule.consecutive_failures == 0) {
             weir_telemetry::log::warn!(
                 upstream = state.config.name,
                 name,
@@ -138,7 +141,7 @@ pub(crate) async fn resolve_loop(
         }
         let pause = match found {
             Some((addresses, ttl)) => {
-                update(&state, target, &name, last.insert(addresses));
+                update_target_addresses(&state, target, &name, last.insert(addresses));
                 match failed {
                     None => schedule.delay_after_answer(ttl),
                     Some(_) => schedule.delay_after_partial_answer(ttl, &mut rng),
@@ -149,18 +152,18 @@ pub(crate) async fn resolve_loop(
                 schedule.delay_after_failure(&mut rng)
             }
         };
-        let resolution = Resolution {
+        let resolution = DnsAnswers {
             ips: known.clone(),
             srv_targets: targets.clone(),
-            addresses: last.clone(),
+            endpoint_addresses: last.clone(),
         };
-        state.set_resolution(target, resolution);
+        state.set_dns_answers(target, resolution);
         tokio::time::sleep(pause).await;
     }
 }
 
 /// Replaces the addresses of `target`, and logs a change.
-fn update(state: &UpstreamState, target: usize, name: &str, addresses: &[Address]) {
+fn update_target_addresses(state: &UpstreamState, target: usize, name: &str, addresses: &[EndpointAddress]) {
     if state.update(|endpoints| endpoints.set_addresses(target, addresses, Instant::now())) {
         let addresses: Vec<_> = addresses.iter().map(|address| address.socket).collect();
         weir_telemetry::log::info!(
@@ -182,7 +185,7 @@ mod tests {
         let mut schedule = LookupSchedule {
             ttl_min: 2 * second,
             ttl_max: 30 * second,
-            failures: 0,
+            consecutive_failures: 0,
         };
         let ttls = [0, 2, 17, 3600].map(|ttl| schedule.delay_after_answer(ttl * second).as_secs());
         assert_eq!(ttls, [2, 2, 17, 30]);

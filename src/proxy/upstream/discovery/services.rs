@@ -26,23 +26,23 @@ pub(crate) fn service_targets(config: &UpstreamConfig) -> impl Iterator<Item = (
 /// One `service:` target, with its last reported addresses.
 struct ServiceTarget {
     state: Arc<UpstreamState>,
-    target: usize,
-    service: String,
+    target_index: usize,
+    service_name: String,
     /// The last reported addresses; `None` before the first update.
     addresses: Option<Vec<SocketAddr>>,
 }
 
 impl ServiceTarget {
-    fn update(&mut self, known: &ServiceAddresses) {
-        let addresses = known.get(&self.service).map_or(&[][..], Vec::as_slice);
+    fn update_addresses(&mut self, known: &ServiceAddresses) {
+        let addresses = known.get(&self.service_name).map_or(&[][..], Vec::as_slice);
         if self.addresses.as_deref() == Some(addresses) {
             return;
         }
-        let (state, target) = (&self.state, self.target);
+        let (state, target) = (&self.state, self.target_index);
         if state.update(|endpoints| endpoints.set_addresses(target, addresses, Instant::now())) {
             weir_telemetry::log::debug!(
                 upstream = state.config.name,
-                service = self.service,
+                service = self.service_name,
                 ?addresses,
                 "resolved Service endpoints"
             );
@@ -62,20 +62,20 @@ pub(crate) async fn watch_services(
         for (target, service) in service_targets(&state.config) {
             targets.push(ServiceTarget {
                 state: Arc::clone(state),
-                target,
-                service: service.to_owned(),
+                target_index: target,
+                service_name: service.to_owned(),
                 addresses: None,
             });
         }
     }
     let Some(mut known) = known else {
         let none = ServiceAddresses::new();
-        return targets.iter_mut().for_each(|one| one.update(&none));
+        return targets.iter_mut().for_each(|one| one.update_addresses(&none));
     };
     loop {
         {
             let now = known.borrow_and_update();
-            targets.iter_mut().for_each(|one| one.update(&now));
+            targets.iter_mut().for_each(|one| one.update_addresses(&now));
         }
         // The last addresses stay in use if the sender is dropped.
         if known.changed().await.is_err() {

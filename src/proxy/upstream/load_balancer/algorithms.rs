@@ -9,7 +9,7 @@ use rand::{Rng, RngCore};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoundRobin {
     /// The accumulated credit of each endpoint; unused while all weights are equal.
-    credit: Vec<i64>,
+    credit_by_endpoint: Vec<i64>,
     cursor: usize,
     has_equal_weights: bool,
 }
@@ -18,7 +18,7 @@ impl RoundRobin {
     /// Creates a round robin for `weights`. `offset` makes several instances start at different endpoints.
     pub(crate) fn new(weights: &[u32], offset: usize) -> Self {
         let mut round_robin = Self {
-            credit: vec![0; weights.len()],
+            credit_by_endpoint: vec![0; weights.len()],
             cursor: offset,
             has_equal_weights: all_weights_equal(weights),
         };
@@ -38,11 +38,11 @@ impl RoundRobin {
         previous_index: impl Fn(usize) -> Option<usize>,
     ) -> Self {
         let credit = |index| {
-            let credit = previous_index(index).and_then(|index| self.credit.get(index));
+            let credit = previous_index(index).and_then(|index| self.credit_by_endpoint.get(index));
             credit.copied().unwrap_or(0)
         };
         Self {
-            credit: (0..weights.len()).map(credit).collect(),
+            credit_by_endpoint: (0..weights.len()).map(credit).collect(),
             cursor: self.cursor,
             has_equal_weights: all_weights_equal(weights),
         }
@@ -69,7 +69,7 @@ impl RoundRobin {
     fn next_weighted(&mut self, weights: &[u32], fits: impl Fn(usize) -> bool) -> Option<usize> {
         let mut total = 0;
         let mut next: Option<(usize, i64)> = None;
-        for (index, (credit, weight)) in self.credit.iter_mut().zip(weights).enumerate() {
+        for (index, (credit, weight)) in self.credit_by_endpoint.iter_mut().zip(weights).enumerate() {
             if *weight == 0 || !fits(index) {
                 continue;
             }
@@ -80,14 +80,14 @@ impl RoundRobin {
             }
         }
         let (index, _) = next?;
-        self.credit[index] -= total;
+        self.credit_by_endpoint[index] -= total;
         Some(index)
     }
 }
 
 /// Picks two random endpoints from `usable`, and returns the one with the lower load per weight. If neither `fits`, returns the
 /// least loaded of all that do.
-pub(crate) fn least_request(
+pub(crate) fn pick_least_request(
     usable: &[usize],
     weights: &[u32],
     load: impl Fn(usize) -> u32,
@@ -100,7 +100,7 @@ pub(crate) fn least_request(
         };
         if cost(b, a) < cost(a, b) { b } else { a }
     };
-    let (a, b) = pick_two(usable, rng)?;
+    let (a, b) = pick_two_at_random(usable, rng)?;
     match (fits(a), fits(b)) {
         (true, true) => Some(lighter(a, b)),
         (true, false) => Some(a),
@@ -114,7 +114,7 @@ pub(crate) fn least_request(
 }
 
 /// Picks two different elements of `usable` at random, or the only one twice.
-fn pick_two(usable: &[usize], rng: &mut impl RngCore) -> Option<(usize, usize)> {
+fn pick_two_at_random(usable: &[usize], rng: &mut impl RngCore) -> Option<(usize, usize)> {
     match *usable {
         [] => None,
         [only] => Some((only, only)),
@@ -202,7 +202,7 @@ mod tests {
             let mut rng = SmallRng::seed_from_u64(seed);
             let picks = [
                 RoundRobin::new(&weights, 0).next(&weights, fits),
-                least_request(&usable, &weights, |_| 0, fits, &mut rng),
+                pick_least_request(&usable, &weights, |_| 0, fits, &mut rng),
             ];
             for pick in picks {
                 prop_assert_eq!(pick.is_some(), any);
@@ -217,7 +217,8 @@ mod tests {
         let mut rng = SmallRng::seed_from_u64(7);
         let mut loads = [0_u32; 4];
         for _ in 0..8000 {
-            let index = least_request(&usable, &weights, |index| loads[index], |_| true, &mut rng).unwrap();
+            let index =
+                pick_least_request(&usable, &weights, |index| loads[index], |_| true, &mut rng).unwrap();
             loads[index] += 1;
         }
         // Of n balls the most loaded of n bins has about log log n more than its share; here each within 1 %.

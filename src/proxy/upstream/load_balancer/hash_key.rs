@@ -13,7 +13,7 @@ use super::ring_hash::hash_bytes;
 pub(crate) struct HashInput<'r> {
     pub(crate) headers: &'r HeaderMap,
     pub(crate) uri: &'r Uri,
-    pub(crate) client: IpAddr,
+    pub(crate) client_ip: IpAddr,
     /// The consumer's name, if the request was authenticated.
     pub(crate) consumer: Option<&'r str>,
 }
@@ -22,7 +22,7 @@ impl HashInput<'_> {
     /// Returns the hash of the attribute `by`, or `None` if the request lacks it.
     pub(crate) fn hash(&self, by: &HashBy) -> Option<u64> {
         match by {
-            HashBy::Ip => Some(match self.client {
+            HashBy::Ip => Some(match self.client_ip {
                 IpAddr::V4(ip) => hash_bytes(&ip.octets()),
                 IpAddr::V6(ip) => hash_bytes(&ip.octets()),
             }),

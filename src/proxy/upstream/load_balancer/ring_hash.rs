@@ -67,12 +67,12 @@ mod tests {
 
     const KEY_COUNT: u64 = 4000;
 
-    fn ring(endpoints: &[(String, u32)]) -> HashRing {
+    fn build_ring(endpoints: &[(String, u32)]) -> HashRing {
         HashRing::new(endpoints.iter().map(|(name, weight)| (name.as_str(), *weight)))
     }
 
-    fn key_owners(endpoints: &[(String, u32)]) -> Vec<&str> {
-        let ring = ring(endpoints);
+    fn endpoint_per_key(endpoints: &[(String, u32)]) -> Vec<&str> {
+        let ring = build_ring(endpoints);
         let owner = |key: u64| ring.walk(hash_bytes(&key.to_be_bytes())).next().unwrap();
         (0..KEY_COUNT)
             .map(|key| endpoints[owner(key)].0.as_str())
@@ -92,7 +92,7 @@ mod tests {
             let mut after = before.clone();
             after.insert(weights.len() / 2, ("10.9.9.9:80".to_owned(), weight));
             let mut moved = 0;
-            for (was, is) in key_owners(&before).into_iter().zip(key_owners(&after)) {
+            for (was, is) in endpoint_per_key(&before).into_iter().zip(endpoint_per_key(&after)) {
                 if was != is {
                     prop_assert_eq!(is, "10.9.9.9:80");
                     moved += 1;
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn shares_follow_weights_within_a_third() {
         let endpoints = named_endpoints(&[1, 2, 4, 1]);
-        let key_owners = key_owners(&endpoints);
+        let key_owners = endpoint_per_key(&endpoints);
         for (name, weight) in &endpoints {
             let got = key_owners.iter().filter(|owner| **owner == name).count() as u64;
             let due = KEY_COUNT * u64::from(*weight) / 8;
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn a_walk_meets_every_endpoint() {
         let endpoints = named_endpoints(&[1, 3, 1]);
-        let mut met: Vec<usize> = ring(&endpoints).walk(hash_bytes(b"x")).collect();
+        let mut met: Vec<usize> = build_ring(&endpoints).walk(hash_bytes(b"x")).collect();
         met.sort_unstable();
         met.dedup();
         assert_eq!(met, [0, 1, 2]);

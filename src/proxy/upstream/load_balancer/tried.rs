@@ -5,29 +5,29 @@ use std::time::Instant;
 
 use smallvec::SmallVec;
 
-use crate::upstream::pool::endpoint_pool::Pool;
+use crate::upstream::pool::endpoint_pool::EndpointPool;
 
 /// The failed endpoints of one request, without repetitions.
 #[derive(Default)]
 pub(crate) struct TriedEndpoints {
-    pools: SmallVec<[Rc<Pool>; 3]>,
+    pools: SmallVec<[Rc<EndpointPool>; 3]>,
     has_unreachable: bool,
 }
 
 impl TriedEndpoints {
-    pub(crate) fn add(&mut self, pool: &Rc<Pool>) {
+    pub(crate) fn add(&mut self, pool: &Rc<EndpointPool>) {
         if !self.contains(pool) {
             self.pools.push(Rc::clone(pool));
         }
     }
 
     /// Adds an endpoint to which no connection could be made.
-    pub(crate) fn add_unreachable(&mut self, pool: &Rc<Pool>) {
+    pub(crate) fn add_unreachable(&mut self, pool: &Rc<EndpointPool>) {
         self.add(pool);
         self.has_unreachable = true;
     }
 
-    pub(crate) fn contains(&self, pool: &Rc<Pool>) -> bool {
+    pub(crate) fn contains(&self, pool: &Rc<EndpointPool>) -> bool {
         self.pools.iter().any(|tried| Rc::ptr_eq(tried, pool))
     }
 
@@ -41,9 +41,9 @@ impl TriedEndpoints {
 
     /// Ends the ejection of an endpoint that served the request in place of an unreachable one.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
-    pub(crate) fn record_success(&self, pool: &Pool) {
+    pub(crate) fn readmit_fallback_endpoint(&self, pool: &EndpointPool) {
         if self.has_unreachable {
-            pool.state.readmit(&pool.endpoint, Instant::now());
+            pool.upstream_state.readmit(&pool.endpoint, Instant::now());
         }
     }
 }

@@ -14,7 +14,7 @@ use rand::{Rng as _, SeedableRng};
 use tokio::net::TcpStream;
 use weir_config::{Balance, UpstreamProtocol};
 
-use super::algorithms::{RoundRobin, least_request};
+use super::algorithms::{RoundRobin, pick_least_request};
 use super::hash_key::HashInput;
 use super::tried::TriedEndpoints;
 use crate::runtime::ticks::TickClock;
@@ -24,23 +24,23 @@ use crate::upstream::cluster::snapshot::EndpointSnapshot;
 use crate::upstream::cluster::state::{UpstreamState, WorkerCounters};
 use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
-use crate::upstream::pool::connect::connect;
-use crate::upstream::pool::endpoint_pool::{Checkout, Pool};
+use crate::upstream::pool::connect::connect_socket;
+use crate::upstream::pool::endpoint_pool::{Checkout, EndpointPool};
 use crate::upstream::timeouts::Timeouts;
 
 /// One worker's load balancer and connection pools for one upstream.
-pub(crate) struct Upstream {
+pub(crate) struct WorkerUpstream {
     pub(crate) state: Arc<UpstreamState>,
     worker_index: usize,
     worker_count: usize,
-    ticks: Rc<TickClock>,
+    tick_clock: Rc<TickClock>,
     queue: Rc<PendingQueue>,
     view: RefCell<EndpointView>,
     rng: RefCell<SmallRng>,
     /// The number of mirrored requests in flight to the upstream.
     pub(crate) mirrors_in_flight: Cell<u32>,
     /// The time at which a request failure was last logged.
-    last_failure_log: Cell<Option<Instant>>,
+    failure_logged_at: Cell<Option<Instant>>,
 }
 
 /// The minimum interval between one worker's failure logs for one upstream. The access log has every failure.
@@ -50,14 +50,14 @@ const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 const TCP_ATTEMPTS_MAX: usize = 3;
 
 /// Bounds the connection attempts of one request when thousands of endpoints are down.
-const UNCOUNTED_CONNECTS_MAX: usize = 32;
+const FAST_FAILED_CONNECTS_MAX: usize = 32;
 
 /// One worker's view of the endpoints at one generation.
 struct EndpointView {
     generation: u64,
     snapshot: Arc<EndpointSnapshot>,
     /// The connection pool of each endpoint, in order.
-    pools: Vec<Rc<Pool>>,
+    pools: Vec<Rc<EndpointPool>>,
     /// The weight of each endpoint. Endpoints with weight zero are not used.
     weights: Vec<u32>,
     /// The indices of the endpoints with a nonzero weight.
@@ -70,16 +70,16 @@ struct EndpointView {
 /// A request's criteria for selecting an endpoint and a connection.
 pub(crate) struct ConnectionRequest<'t> {
     /// The request's hash for consistent hashing, if it has one.
-    pub(crate) hash: Option<u64>,
+    pub(crate) balancing_hash: Option<u64>,
     /// The endpoints to skip while others are available.
     pub(crate) tried: &'t TriedEndpoints,
     /// Whether the request needs a new connection instead of a pooled one.
     pub(crate) needs_new_conn: bool,
     /// The HTTP version that the connection must use, if it matters.
-    pub(crate) version: Option<HttpVersion>,
+    pub(crate) required_version: Option<HttpVersion>,
 }
 
-impl Upstream {
+impl WorkerUpstream {
     /// Creates the load balancer of `worker` out of `workers`. Each worker starts its round robin at a different endpoint.
     pub(crate) fn new(
         state: &Arc<UpstreamState>,
@@ -99,14 +99,14 @@ impl Upstream {
             state: Arc::clone(state),
             worker_index: worker,
             worker_count: workers.max(1),
-            ticks: Rc::clone(ticks),
+            tick_clock: Rc::clone(ticks),
             queue: PendingQueue::new(state.config.pending_max),
             rng: RefCell::new(SmallRng::from_os_rng()),
             view: RefCell::new(empty),
             mirrors_in_flight: Cell::new(0),
-            last_failure_log: Cell::new(None),
+            failure_logged_at: Cell::new(None),
         };
-        let mut view = upstream.build_view(&[], Instant::now());
+        let mut view = upstream.build_endpoint_view(&[], Instant::now());
         view.round_robin = RoundRobin::new(&view.weights, worker);
         upstream.view.replace(view);
         upstream
@@ -118,7 +118,7 @@ impl Upstream {
     }
 
     /// Whether the upstream uses only HTTP/1.
-    pub(crate) fn is_http1(&self) -> bool {
+    pub(crate) fn is_http1_only(&self) -> bool {
         self.state.config.protocol == UpstreamProtocol::Http1
     }
 
@@ -129,15 +129,15 @@ impl Upstream {
 
     /// Counts a failed request, unless the client caused it. Logs the error, unless one was logged recently.
     pub(crate) fn record_failure(&self, error: &UpstreamError) {
-        let Some(failure) = error.failure() else {
+        let Some(failure) = error.failure_label() else {
             return;
         };
         self.counters().record_failure(failure);
         let now = Instant::now();
         self.state.failure_streak.record_failure(error, now);
         let is_late = |last| now.saturating_duration_since(last) >= FAILURE_LOG_INTERVAL;
-        if self.last_failure_log.get().is_none_or(is_late) {
-            self.last_failure_log.set(Some(now));
+        if self.failure_logged_at.get().is_none_or(is_late) {
+            self.failure_logged_at.set(Some(now));
             let upstream = &self.state.config.name;
             weir_telemetry::log::warn!(upstream, %error, "upstream requests are failing");
         }
@@ -145,7 +145,7 @@ impl Upstream {
 
     /// Returns a request's hash for consistent hashing. Returns `None` if the upstream uses another algorithm, or the request
     /// lacks the hashed attribute.
-    pub(crate) fn hash(&self, input: &HashInput<'_>) -> Option<u64> {
+    pub(crate) fn hash_request(&self, input: &HashInput<'_>) -> Option<u64> {
         match &self.state.config.balance {
             Balance::Hash(by) => input.hash(by),
             Balance::RoundRobin | Balance::LeastRequest => None,
@@ -153,9 +153,11 @@ impl Upstream {
     }
 
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
-    pub(crate) fn close_idle(&self, idle_ticks_max: u32) {
+    pub(crate) fn close_idle_connections(&self, idle_ticks_max: u32) {
         let view = self.view.borrow();
-        view.pools.iter().for_each(|pool| pool.close_idle(idle_ticks_max));
+        view.pools
+            .iter()
+            .for_each(|pool| pool.close_idle_connections(idle_ticks_max));
     }
 
     /// Returns this worker's counters for the upstream.
@@ -164,7 +166,7 @@ impl Upstream {
     }
 
     /// Returns a random duration of up to `max`.
-    pub(crate) fn jitter(&self, max: Duration) -> Duration {
+    pub(crate) fn random_jitter(&self, max: Duration) -> Duration {
         max.mul_f64(self.rng.borrow_mut().random_range(0.0..=1.0))
     }
 
@@ -172,7 +174,7 @@ impl Upstream {
     /// updated after a wait.
     ///
     /// # Errors
-    /// [`UpstreamError::Unresolved`] without endpoints, [`UpstreamError::Overloaded`] without capacity.
+    /// [`UpstreamError::NameUnresolved`] without endpoints, [`UpstreamError::NoConnectionCapacity`] without capacity.
     pub(crate) async fn reserve(
         &self,
         request: &ConnectionRequest<'_>,
@@ -188,7 +190,7 @@ impl Upstream {
 
     /// Like [`Self::reserve`], but returns `None` instead of waiting.
     pub(crate) fn reserve_now(&self, request: &ConnectionRequest<'_>, now: Instant) -> Option<Checkout> {
-        self.refresh(now);
+        self.refresh_endpoint_view(now);
         self.queue.is_empty().then(|| self.try_reserve(request)).flatten()
     }
 
@@ -197,21 +199,21 @@ impl Upstream {
     /// # Errors
     /// There is no endpoint, or none of those tried accepts the connection.
     pub(crate) async fn connect_tcp(&self, hash: Option<u64>) -> Result<TcpStream, UpstreamError> {
-        self.wait_for_lookup().await;
+        self.wait_for_first_lookup().await;
         let (mut tried, mut left, started) = (TriedEndpoints::default(), TCP_ATTEMPTS_MAX, Instant::now());
-        let mut error = UpstreamError::Unresolved(std::io::ErrorKind::NotFound.into());
+        let mut error = UpstreamError::NameUnresolved(std::io::ErrorKind::NotFound.into());
         while left > 0 {
             let request = ConnectionRequest {
-                hash,
+                balancing_hash: hash,
                 tried: &tried,
                 needs_new_conn: true,
-                version: None,
+                required_version: None,
             };
             let pool = self.choose_pool(&mut self.view.borrow_mut(), &request);
             let Some(pool) = pool.filter(|pool| !tried.contains(pool)) else {
                 break;
             };
-            let connecting = connect(
+            let connecting = connect_socket(
                 &self.state.config.targets[pool.endpoint.target_index],
                 pool.endpoint.address,
             );
@@ -219,7 +221,7 @@ impl Upstream {
             error = match connecting.await {
                 Ok(Ok(stream)) => {
                     pool.endpoint.record_success();
-                    tried.record_success(&pool);
+                    tried.readmit_fallback_endpoint(&pool);
                     return Ok(stream);
                 }
                 Ok(Err(error)) => error,
@@ -227,30 +229,30 @@ impl Upstream {
             };
             pool.record_failure();
             tried.add_unreachable(&pool);
-            left -= usize::from(!self.is_uncounted_connect(&tried, &error, started));
+            left -= usize::from(!self.is_exempt_from_attempt_limit(&tried, &error, started));
         }
         self.record_failure(&error);
         Err(error)
     }
 
     /// Whether a failed connection attempt is not counted as a try: it was rejected at once, and an untried endpoint remains.
-    pub(crate) fn is_uncounted_connect(
+    pub(crate) fn is_exempt_from_attempt_limit(
         &self,
         tried: &TriedEndpoints,
         error: &UpstreamError,
         started: Instant,
     ) -> bool {
         matches!(error, UpstreamError::Connect(_))
-            && tried.count() < UNCOUNTED_CONNECTS_MAX
+            && tried.count() < FAST_FAILED_CONNECTS_MAX
             && started.elapsed() < self.state.config.connect_timeout
             && self.view.borrow().pools.iter().any(|pool| !tried.contains(pool))
     }
 
     async fn wait_for_capacity(&self, request: &ConnectionRequest<'_>) -> Result<Checkout, UpstreamError> {
-        self.wait_for_lookup().await;
+        self.wait_for_first_lookup().await;
         if self.view.borrow().pools.is_empty() {
             let error = std::io::Error::from(std::io::ErrorKind::NotFound);
-            return Err(UpstreamError::Unresolved(error));
+            return Err(UpstreamError::NameUnresolved(error));
         }
         let counters = self.counters();
         if self.queue.is_empty()
@@ -259,13 +261,13 @@ impl Upstream {
             return Ok(reserved);
         }
         let Some(entry) = self.queue.enter() else {
-            counters.pending_overflow.add(1);
-            return Err(UpstreamError::Overloaded);
+            counters.pending_queue_overflows.add(1);
+            return Err(UpstreamError::NoConnectionCapacity);
         };
         let waiting = async {
             loop {
-                entry.notified().await;
-                self.refresh(Instant::now());
+                entry.wait_for_capacity().await;
+                self.refresh_endpoint_view(Instant::now());
                 if let Some(reserved) = self.try_reserve(request) {
                     return reserved;
                 }
@@ -274,23 +276,23 @@ impl Upstream {
         let reserved = tokio::time::timeout(self.state.config.pending_timeout, waiting).await;
         drop(entry);
         // Requests that arrived while this one was being woken are queued behind it, and nothing else would wake them.
-        let has_capacity = |pool: &Rc<Pool>| pool.has_capacity(None);
+        let has_capacity = |pool: &Rc<EndpointPool>| pool.has_capacity(None);
         if self.view.borrow().pools.iter().any(has_capacity) {
             self.queue.wake_one();
         }
         reserved.map_err(|_| {
-            counters.pending_timed_out.add(1);
-            UpstreamError::Overloaded
+            counters.pending_queue_timeouts.add(1);
+            UpstreamError::NoConnectionCapacity
         })
     }
 
     /// Waits for the first lookup of the upstream's names if there are no endpoints yet, for at most the connect timeout.
-    async fn wait_for_lookup(&self) {
-        let mut changes = self.state.changes();
+    async fn wait_for_first_lookup(&self) {
+        let mut changes = self.state.endpoint_changes();
         let looked_up = async {
             loop {
-                self.refresh(Instant::now());
-                if !self.view.borrow().snapshot.is_resolving || changes.changed().await.is_err() {
+                self.refresh_endpoint_view(Instant::now());
+                if !self.view.borrow().snapshot.is_awaiting_first_lookup || changes.changed().await.is_err() {
                     return;
                 }
             }
@@ -302,27 +304,31 @@ impl Upstream {
         let mut view = self.view.borrow_mut();
         let pool = self.choose_pool(&mut view, request)?;
         drop(view);
-        pool.reserve(request.needs_new_conn, request.version)
+        pool.reserve(request.needs_new_conn, request.required_version)
     }
 
     /// Returns the next endpoint that has capacity. One that was tried is chosen only if there is no other. After a connection
     /// failure, the others include standbys, ejected and unhealthy endpoints.
-    fn choose_pool(&self, view: &mut EndpointView, request: &ConnectionRequest<'_>) -> Option<Rc<Pool>> {
+    fn choose_pool(
+        &self,
+        view: &mut EndpointView,
+        request: &ConnectionRequest<'_>,
+    ) -> Option<Rc<EndpointPool>> {
         let (snapshot, pools, weights) = (&view.snapshot, &view.pools, &view.weights);
         let (usable, round_robin) = (&view.usable_indices, &mut view.round_robin);
         let mut choose_among = |fits: &dyn Fn(usize) -> bool| {
-            let ring = snapshot.ring.as_deref().zip(request.hash);
+            let ring = snapshot.ring.as_deref().zip(request.balancing_hash);
             if let Some((ring, hash)) = ring {
                 let is_used = |index: &usize| weights.get(*index).is_some_and(|weight| *weight > 0);
                 return ring.walk(hash).find(|index| is_used(index) && fits(*index));
             }
             if self.state.config.balance == Balance::LeastRequest {
-                let load = |index: usize| pools[index].endpoint.in_flight.load(Relaxed);
-                return least_request(usable, weights, load, fits, &mut *self.rng.borrow_mut());
+                let load = |index: usize| pools[index].endpoint.requests_in_flight.load(Relaxed);
+                return pick_least_request(usable, weights, load, fits, &mut *self.rng.borrow_mut());
             }
             round_robin.next(weights, fits)
         };
-        let version = request.version;
+        let version = request.required_version;
         let has_room = |index: usize| pools.get(index).is_some_and(|pool| pool.has_capacity(version));
         let is_new = |index: &usize| !request.tried.contains(&pools[*index]);
         let chosen = if request.tried.count() == 0 {
@@ -343,16 +349,17 @@ impl Upstream {
     }
 
     /// Rebuilds the view if the endpoints have changed or it has expired.
-    fn refresh(&self, now: Instant) {
+    fn refresh_endpoint_view(&self, now: Instant) {
         let mut view = self.view.borrow_mut();
         let is_expired = view.valid_until.is_some_and(|until| until <= now);
-        if is_expired && view.snapshot.next_readmission.is_some_and(|at| at <= now) {
-            self.state.update(|endpoints| endpoints.end_ejections(now));
+        if is_expired && view.snapshot.next_readmission_at.is_some_and(|at| at <= now) {
+            self.state
+                .update(|endpoints| endpoints.end_expired_ejections(now));
         }
-        if !is_expired && view.generation == self.state.generation() {
+        if !is_expired && view.generation == self.state.endpoints_generation() {
             return;
         }
-        let new = self.build_view(&view.pools, now);
+        let new = self.build_endpoint_view(&view.pools, now);
         // A map, because there may be thousands of endpoints.
         let previous = view.pools.iter().enumerate();
         let previous: HashMap<_, _> = previous.map(|(index, pool)| (Rc::as_ptr(pool), index)).collect();
@@ -367,9 +374,9 @@ impl Upstream {
     }
 
     /// Builds a view of the current endpoints, reusing their `known` pools.
-    fn build_view(&self, known: &[Rc<Pool>], now: Instant) -> EndpointView {
+    fn build_endpoint_view(&self, known: &[Rc<EndpointPool>], now: Instant) -> EndpointView {
         // Read before the snapshot, so that no change between the two is missed.
-        let generation = self.state.generation();
+        let generation = self.state.endpoints_generation();
         let snapshot = self.state.snapshot();
         let known = known.iter().map(|pool| (Arc::as_ptr(&pool.endpoint), pool));
         let known: HashMap<_, _> = known.collect();
@@ -377,7 +384,7 @@ impl Upstream {
             let known = known.get(&Arc::as_ptr(endpoint)).copied();
             known.cloned().unwrap_or_else(|| {
                 let worker = (self.worker_index, self.worker_count);
-                Pool::new(&self.state, endpoint, &self.queue, worker, &self.ticks)
+                EndpointPool::new(&self.state, endpoint, &self.queue, worker, &self.tick_clock)
             })
         };
         let weights = snapshot.weights(self.state.config.slow_start, now);
@@ -396,7 +403,7 @@ impl Upstream {
 }
 
 /// Retires the pools of a removed upstream: idle connections close, and those in use finish their requests.
-impl Drop for Upstream {
+impl Drop for WorkerUpstream {
     fn drop(&mut self) {
         self.view.get_mut().pools.iter().for_each(|pool| pool.retire());
     }

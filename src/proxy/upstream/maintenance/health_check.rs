@@ -23,7 +23,7 @@ use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
-use crate::upstream::pool::connect::dial;
+use crate::upstream::pool::connect::connect_and_negotiate;
 
 /// The User-Agent of health checks, so that servers can distinguish them from client requests.
 const USER_AGENT: HeaderValue = HeaderValue::from_static("weir-health-check");
@@ -36,14 +36,14 @@ enum CheckError {
     #[error("invalid response: {0}")]
     Http(#[from] hyper::Error),
     #[error("unexpected status {0}")]
-    Status(StatusCode),
+    UnexpectedStatus(StatusCode),
     #[error("health check timed out")]
     Timeout,
 }
 
 /// Runs periodic health checks on the current endpoints of the upstream until the future is dropped.
-pub(crate) async fn run(state: Arc<UpstreamState>) {
-    let mut changes = state.changes();
+pub(crate) async fn run_health_checks(state: Arc<UpstreamState>) {
+    let mut changes = state.endpoint_changes();
     // Keyed by the endpoint's pointer, which is stable while the map holds its `Arc`.
     let mut tasks: HashMap<*const Endpoint, (Arc<Endpoint>, JoinSet<()>)> = HashMap::new();
     loop {
@@ -76,7 +76,7 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
         // A lack of local resources is no evidence of the server's health.
         let is_local_failure = matches!(
             outcome,
-            Err(CheckError::Connect(UpstreamError::ResourcesExhausted(_)))
+            Err(CheckError::Connect(UpstreamError::LocalResourcesExhausted(_)))
         );
         let passed = outcome.is_ok();
         if !is_local_failure
@@ -94,7 +94,8 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
 }
 
 async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig) -> Result<(), CheckError> {
-    let (stream, protocol) = dial(state, endpoint.target_index, endpoint.address, None).await?;
+    let (stream, protocol) =
+        connect_and_negotiate(state, endpoint.target_index, endpoint.address, None).await?;
     let stream = TokioIo::new(stream);
     let mut request = Request::new(Empty::<Bytes>::new());
     request.headers_mut().insert(header::USER_AGENT, USER_AGENT);
@@ -103,7 +104,7 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
         request.headers_mut().insert(header::HOST, host);
     }
     let path: PathAndQuery = config.path.parse().unwrap_or(PathAndQuery::from_static("/"));
-    state.targets[endpoint.target_index].prepare_without_base(&mut request, path, protocol);
+    state.targets[endpoint.target_index].prepare_without_base_path(&mut request, path, protocol);
     // Closes the connection when the check ends.
     let mut connections = JoinSet::new();
     let response = match protocol {
@@ -125,5 +126,5 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
     };
     let status = response.status();
     let passes = config.statuses.iter().any(|range| range.contains(status));
-    passes.then_some(()).ok_or(CheckError::Status(status))
+    passes.then_some(()).ok_or(CheckError::UnexpectedStatus(status))
 }

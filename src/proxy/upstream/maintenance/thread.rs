@@ -58,10 +58,10 @@ fn spawn_tasks(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>) {
             tokio::task::spawn_local(task);
         }
         if state.config.health.is_some() {
-            tokio::task::spawn_local(health_check::run(Arc::clone(state)));
+            tokio::task::spawn_local(health_check::run_health_checks(Arc::clone(state)));
         }
         if state.has_tls_files() {
-            tokio::task::spawn_local(tls_reload::run(Arc::clone(state), Arc::clone(metrics)));
+            tokio::task::spawn_local(tls_reload::poll_tls_files(Arc::clone(state), Arc::clone(metrics)));
         }
     }
 }

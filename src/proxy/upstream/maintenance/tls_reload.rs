@@ -8,7 +8,7 @@ use crate::upstream::cluster::state::UpstreamState;
 
 /// Polls the upstream's TLS files until the future is dropped. Changes apply to new connections; invalid files leave the
 /// previous settings in place.
-pub(crate) async fn run(state: Arc<UpstreamState>, metrics: Arc<ProxyMetrics>) {
+pub(crate) async fn poll_tls_files(state: Arc<UpstreamState>, metrics: Arc<ProxyMetrics>) {
     let mut reloads = ReloadStatus::new(&metrics, Some(state.config.name.clone()));
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -7,12 +7,12 @@ use std::rc::Rc;
 
 use tokio::net::{TcpStream, UnixStream};
 use weir_config::Target;
-use weir_io::sockets::is_local_exhaustion;
+use weir_io::sockets::is_resource_exhaustion;
 
 use super::endpoint_pool::ConnectPermit;
 use super::lease::Lease;
 use crate::transport::socket::Socket;
-use crate::transport::stream::Stream;
+use crate::transport::stream::MaybeTlsStream;
 use crate::transport::tls::is_http2;
 use crate::upstream::client::http1::Http1Connection;
 use crate::upstream::client::http2;
@@ -28,27 +28,28 @@ impl ConnectPermit {
     /// # Errors
     /// An [`UpstreamError`] that occurred before any part of the request was sent.
     pub(crate) async fn connect(self) -> Result<Lease, UpstreamError> {
-        let timeout = self.pool.state.config.connect_timeout;
-        let opened = tokio::time::timeout(timeout, self.open()).await;
+        let timeout = self.pool.upstream_state.config.connect_timeout;
+        let opened = tokio::time::timeout(timeout, self.connect_without_timeout()).await;
         opened.map_err(|_| UpstreamError::ConnectTimeout)?
     }
 
-    async fn open(mut self) -> Result<Lease, UpstreamError> {
+    async fn connect_without_timeout(mut self) -> Result<Lease, UpstreamError> {
         let endpoint = &self.pool.endpoint;
-        let (stream, protocol) = dial(
-            &self.pool.state,
+        let (stream, protocol) = connect_and_negotiate(
+            &self.pool.upstream_state,
             endpoint.target_index,
             endpoint.address,
-            self.protocol,
+            self.required_version,
         )
         .await?;
-        let counter = self.take_open_guard();
+        let counter = self.take_count_guard();
         match protocol {
             HttpVersion::Http1 => Ok(self.lease_http1(Http1Connection::new(stream, counter))),
             HttpVersion::Http2 => {
                 let (stream, silence) = ReadMonitor::new(stream);
                 let handshake = http2::handshake(stream).await;
-                let (sender, driver) = handshake.map_err(|error| UpstreamError::Broken(error.into()))?;
+                let (sender, driver) =
+                    handshake.map_err(|error| UpstreamError::ConnectionBroken(error.into()))?;
                 let (lease, shared) = self.lease_http2(sender, silence);
                 tokio::task::spawn_local(driver.run(Rc::downgrade(&shared), counter));
                 Ok(lease)
@@ -58,13 +59,13 @@ impl ConnectPermit {
 }
 
 /// Opens a connection to the Unix socket of `target`, or else to `address`.
-pub(crate) async fn connect(target: &Target, address: SocketAddr) -> Result<TcpStream, UpstreamError> {
+pub(crate) async fn connect_socket(target: &Target, address: SocketAddr) -> Result<TcpStream, UpstreamError> {
     if let Some(path) = target.unix_path() {
         // Reads, writes and shutdowns are the same calls on all stream sockets. One type for both saves a branch in each.
         let convert = |stream: UnixStream| TcpStream::from_std(OwnedFd::from(stream.into_std()?).into());
         let connected = UnixStream::connect(path).await.and_then(convert);
-        return connected.map_err(|error| match is_local_exhaustion(&error) {
-            true => UpstreamError::ResourcesExhausted(error),
+        return connected.map_err(|error| match is_resource_exhaustion(&error) {
+            true => UpstreamError::LocalResourcesExhausted(error),
             false => UpstreamError::Connect(io::Error::new(error.kind(), format!("{target}: {error}"))),
         });
     }
@@ -81,20 +82,23 @@ pub(crate) async fn connect(target: &Target, address: SocketAddr) -> Result<TcpS
 ///
 /// # Errors
 /// The endpoint is unreachable, or the TLS handshake fails.
-pub(crate) async fn dial(
+pub(crate) async fn connect_and_negotiate(
     state: &UpstreamState,
     target: usize,
     address: SocketAddr,
     required: Option<HttpVersion>,
 ) -> Result<(UpstreamStream, HttpVersion), UpstreamError> {
-    let protocol = state.targets[target].version;
+    let protocol = state.targets[target].http_version;
     let config = &state.config.targets[target];
     let stream = UpstreamSocket::new(
-        Socket(connect(config, address).await?),
+        Socket(connect_socket(config, address).await?),
         config.unix_path().is_none(),
     );
     if !config.tls {
-        return Ok((Stream::Plain(stream), protocol.unwrap_or(HttpVersion::Http1)));
+        return Ok((
+            MaybeTlsStream::Plain(stream),
+            protocol.unwrap_or(HttpVersion::Http1),
+        ));
     }
     let tls_error = |why| UpstreamError::TlsHandshake(io::Error::other(why));
     let tls = state.tls().ok_or_else(|| tls_error("TLS is not initialized"))?;
@@ -113,5 +117,5 @@ pub(crate) async fn dial(
     if protocol == Some(HttpVersion::Http2) && negotiated != HttpVersion::Http2 {
         return Err(tls_error("the upstream does not offer HTTP/2 (ALPN)"));
     }
-    Ok((Stream::Tls(Box::new(stream)), negotiated))
+    Ok((MaybeTlsStream::Tls(Box::new(stream)), negotiated))
 }

@@ -13,37 +13,37 @@ use weir_config::Balance;
 
 use super::lease::{Connection, Lease};
 use crate::runtime::ticks::TickClock;
-use crate::upstream::client::connection_count::ConnectionGuard;
+use crate::upstream::client::connection_count::ConnectionCountGuard;
 use crate::upstream::client::http1::Http1Connection;
 use crate::upstream::client::http2;
-use crate::upstream::client::http2::liveness::SilenceTimer;
+use crate::upstream::client::http2::liveness::ServerSilenceTimer;
 use crate::upstream::client::http2::multiplexed::{Http2Connection, is_past};
 use crate::upstream::client::pending_queue::PendingQueue;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::{UpstreamState, WorkerCounters};
-use crate::upstream::cluster::target::{HttpVersion, TargetInfo};
+use crate::upstream::cluster::target::{HttpVersion, TargetAddressing};
 
 /// The margin before the server's keep-alive timeout. A connection is not reused within it, because a request may be in transit
 /// for that long. Capped at half of the timeout.
 const KEEP_ALIVE_MARGIN: Duration = Duration::from_secs(1);
 
 /// One worker's connections to one endpoint.
-pub(crate) struct Pool {
-    pub(crate) state: Arc<UpstreamState>,
+pub(crate) struct EndpointPool {
+    pub(crate) upstream_state: Arc<UpstreamState>,
     pub(crate) endpoint: Arc<Endpoint>,
     pub(crate) queue: Rc<PendingQueue>,
     worker_index: usize,
     idle: RefCell<Vec<IdleConnection>>,
     http2_conns: RefCell<Vec<Rc<Http2Connection>>>,
     /// The number of connections that are open or being opened.
-    open_count: Rc<Cell<usize>>,
+    open_connection_count: Rc<Cell<usize>>,
     connections_max: usize,
     /// Whether a connection is being opened that may use HTTP/2, and so be shared.
     is_opening_http2: Cell<bool>,
     protocol: Cell<Option<HttpVersion>>,
     /// Whether the endpoint was removed. A retired pool stores no connections.
     is_retired: Cell<bool>,
-    pub(super) ticks: Rc<TickClock>,
+    pub(super) tick_clock: Rc<TickClock>,
 }
 
 struct IdleConnection {
@@ -67,10 +67,10 @@ fn safe_idle_time(keep_alive: Duration) -> Duration {
 /// The result of a pool checkout: an open connection, or a permit to open one.
 pub(crate) enum Checkout {
     Lease(Lease),
-    Connect(ConnectPermit),
+    PermitToConnect(ConnectPermit),
 }
 
-impl Pool {
+impl EndpointPool {
     pub(crate) fn new(
         state: &Arc<UpstreamState>,
         endpoint: &Arc<Endpoint>,
@@ -86,39 +86,39 @@ impl Pool {
             worker_index: worker,
             idle: RefCell::default(),
             http2_conns: RefCell::default(),
-            open_count: Rc::default(),
+            open_connection_count: Rc::default(),
             connections_max: share.max(1),
             is_opening_http2: Cell::new(false),
             protocol: Cell::new(None),
             is_retired: Cell::new(false),
-            ticks: Rc::clone(ticks),
-            state: Arc::clone(state),
+            tick_clock: Rc::clone(ticks),
+            upstream_state: Arc::clone(state),
         };
-        pool.protocol.set(pool.target().version);
+        pool.protocol.set(pool.target().http_version);
         Rc::new(pool)
     }
 
-    pub(crate) fn target(&self) -> &TargetInfo {
-        &self.state.targets[self.endpoint.target_index]
+    pub(crate) fn target(&self) -> &TargetAddressing {
+        &self.upstream_state.targets[self.endpoint.target_index]
     }
 
     /// Returns whether this pool belongs to the upstream `state` and has not been retired.
     pub(crate) fn belongs_to(&self, state: &Arc<UpstreamState>) -> bool {
-        !self.is_retired.get() && Arc::ptr_eq(&self.state, state)
+        !self.is_retired.get() && Arc::ptr_eq(&self.upstream_state, state)
     }
 
     /// Records a failed request to the endpoint.
     pub(crate) fn record_failure(&self) {
-        self.state.record_failure(&self.endpoint, Instant::now);
+        self.upstream_state.record_failure(&self.endpoint, Instant::now);
     }
 
     /// Returns whether load balancing uses the number of requests in flight.
-    pub(super) fn tracks_load(&self) -> bool {
-        self.state.config.balance == Balance::LeastRequest
+    pub(super) fn tracks_requests_in_flight(&self) -> bool {
+        self.upstream_state.config.balance == Balance::LeastRequest
     }
 
     pub(crate) fn counters(&self) -> &WorkerCounters {
-        self.state.worker_counters(self.worker_index)
+        self.upstream_state.worker_counters(self.worker_index)
     }
 
     /// Returns whether a request can be sent now, or a connection can be opened for it. `protocol` is the required HTTP
@@ -129,7 +129,7 @@ impl Pool {
         // An idle connection that turns out to be closed frees capacity for a new one.
         !self.idle.borrow().is_empty()
             || self.http2_conns.borrow().iter().any(can_share)
-            || self.may_open(protocol)
+            || self.may_open_connection(protocol)
     }
 
     /// Returns a connection that can take a request now, or a permit to open one; `None` if the pool is at capacity. With
@@ -149,8 +149,8 @@ impl Pool {
             self.checkout_idle().or_else(shared)
         };
         let permit = || {
-            self.may_open(protocol)
-                .then(|| Checkout::Connect(ConnectPermit::new(self, protocol)))
+            self.may_open_connection(protocol)
+                .then(|| Checkout::PermitToConnect(ConnectPermit::new(self, protocol)))
         };
         lease.map(Checkout::Lease).or_else(permit)
     }
@@ -170,25 +170,25 @@ impl Pool {
 
     /// Returns whether a new connection may be opened. While a connection that may be shared is opening, or its stream limit is
     /// unknown, requests that could use it wait instead.
-    fn may_open(&self, protocol: Option<HttpVersion>) -> bool {
+    fn may_open_connection(&self, protocol: Option<HttpVersion>) -> bool {
         let shared = self.http2_conns.borrow();
-        let is_settled = |it: &Rc<Http2Connection>| it.has_settings.get() || it.sender.is_closed();
+        let is_settled = |it: &Rc<Http2Connection>| it.is_stream_limit_known.get() || it.sender.is_closed();
         let none_pending = || !self.is_opening_http2.get() && shared.iter().all(is_settled);
-        self.open_count.get() < self.connections_max
+        self.open_connection_count.get() < self.connections_max
             && (protocol == Some(HttpVersion::Http1) || none_pending())
     }
 
     /// Returns an HTTP/1 connection to the pool. `keep_alive` is the idle timeout that the server announced, if any.
-    pub(super) fn release(&self, line: Http1Connection, keep_alive: Option<Duration>) {
+    pub(super) fn return_connection(&self, line: Http1Connection, keep_alive: Option<Duration>) {
         let mut idle = self.idle.borrow_mut();
-        let config = &self.state.config;
+        let config = &self.upstream_state.config;
         let is_wanted = !self.is_retired.get() && idle.len() < config.idle_connections;
         if !line.is_closing() && (is_wanted || !self.queue.is_empty()) {
             let bounds = [keep_alive.map(safe_idle_time), config.idle_connection_timeout];
             let idle_max = bounds.into_iter().flatten().min();
             idle.push(IdleConnection {
                 connection: line,
-                idle_since_tick: self.ticks.now(),
+                idle_since_tick: self.tick_clock.now(),
                 expires_at: idle_max.and_then(|idle_max| Instant::now().checked_add(idle_max)),
             });
         }
@@ -197,8 +197,8 @@ impl Pool {
     }
 
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
-    pub(crate) fn close_idle(&self, idle_ticks_max: u32) {
-        let now = self.ticks.now();
+    pub(crate) fn close_idle_connections(&self, idle_ticks_max: u32) {
+        let now = self.tick_clock.now();
         let keep = |idle: &IdleConnection| {
             !idle.is_unusable() && now.wrapping_sub(idle.idle_since_tick) < idle_ticks_max
         };
@@ -221,16 +221,16 @@ impl Pool {
 
 /// A permit to open a connection. It counts toward the pool's connection limit until it is dropped.
 pub(crate) struct ConnectPermit {
-    pub(crate) pool: Rc<Pool>,
+    pub(crate) pool: Rc<EndpointPool>,
     /// The HTTP version that the connection must use, if one is required.
-    pub(crate) protocol: Option<HttpVersion>,
+    pub(crate) required_version: Option<HttpVersion>,
     may_be_http2: bool,
     /// Counts the connection for as long as it is open.
-    open_guard: Option<ConnectionGuard>,
+    count_guard: Option<ConnectionCountGuard>,
 }
 
 impl ConnectPermit {
-    fn new(pool: &Rc<Pool>, protocol: Option<HttpVersion>) -> Self {
+    fn new(pool: &Rc<EndpointPool>, protocol: Option<HttpVersion>) -> Self {
         let is_shared = protocol.or(pool.protocol.get()) != Some(HttpVersion::Http1);
         if is_shared {
             pool.is_opening_http2.set(true);
@@ -238,20 +238,23 @@ impl ConnectPermit {
 
         Self {
             pool: Rc::clone(pool),
-            protocol,
+            required_version: protocol,
             may_be_http2: is_shared,
-            open_guard: Some(ConnectionGuard::new(&pool.open_count, &pool.queue)),
+            count_guard: Some(ConnectionCountGuard::new(
+                &pool.open_connection_count,
+                &pool.queue,
+            )),
         }
     }
 
     /// Takes the guard that counts the connection as open. The caller drops it when the connection closes.
-    pub(crate) fn take_open_guard(&mut self) -> Option<ConnectionGuard> {
-        self.open_guard.take()
+    pub(crate) fn take_count_guard(&mut self) -> Option<ConnectionCountGuard> {
+        self.count_guard.take()
     }
 
     /// Returns a lease of the newly opened HTTP/1 connection.
     pub(crate) fn lease_http1(self, line: Http1Connection) -> Lease {
-        if self.protocol.is_none() {
+        if self.required_version.is_none() {
             self.pool.protocol.set(Some(HttpVersion::Http1));
         }
         Lease::new(&self.pool, Connection::Http1(line), false)
@@ -261,8 +264,8 @@ impl ConnectPermit {
     /// tracks how long the server has sent nothing.
     pub(crate) fn lease_http2(
         self,
-        sender: http2::Sender,
-        silence: Rc<SilenceTimer>,
+        sender: http2::RequestSender,
+        silence: Rc<ServerSilenceTimer>,
     ) -> (Lease, Rc<Http2Connection>) {
         let pool = &self.pool;
         pool.protocol.set(Some(HttpVersion::Http2));
@@ -270,11 +273,11 @@ impl ConnectPermit {
             sender,
             active_streams: Cell::new(0),
             streams_max: Cell::new(1),
-            has_settings: Cell::new(false),
-            has_goaway: Cell::new(false),
-            silence,
-            silence_max: pool.state.config.response_timeout,
-            idle_since_tick: Cell::new(pool.ticks.now()),
+            is_stream_limit_known: Cell::new(false),
+            has_received_goaway: Cell::new(false),
+            silence_timer: silence,
+            server_silence_max: pool.upstream_state.config.response_timeout,
+            idle_since_tick: Cell::new(pool.tick_clock.now()),
             idle_deadline: Cell::default(),
         });
         if !pool.is_retired.get() {

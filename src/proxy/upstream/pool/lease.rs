@@ -15,34 +15,34 @@ use crate::upstream::client::body_timeout::BodyTimer;
 use crate::upstream::client::http1::{Http1Connection, TunnelStream};
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::multiplexed::Http2Connection;
-use crate::upstream::client::late_upload::LateUpload;
+use crate::upstream::client::late_upload::UploadAfterResponse;
 use crate::upstream::cluster::target::HttpVersion;
-use crate::upstream::pool::endpoint_pool::Pool;
+use crate::upstream::pool::endpoint_pool::EndpointPool;
 
 /// A connection that one request uses. Dropping the lease closes an HTTP/1 connection; a shared HTTP/2 connection stays open.
 pub(crate) struct Lease {
     /// The connection; `None` once it has been returned to the pool.
     connection: Option<Connection>,
-    pool: Rc<Pool>,
+    pool: Rc<EndpointPool>,
     /// Whether the connection has carried an earlier request. If so, the server may have closed it since.
     pub(crate) is_reused: bool,
     /// The time by which the response must be complete.
-    pub(crate) deadline: Option<Instant>,
+    pub(crate) response_deadline: Option<Instant>,
     /// The longest allowed pause in the response body.
-    pub(crate) idle_timeout: Duration,
+    pub(crate) body_idle_timeout: Duration,
     /// Whether the request counts as in flight until this lease is dropped.
-    pub(crate) counts_in_flight: bool,
+    pub(crate) is_counted_in_flight: bool,
     /// The upload progress of the request body, if there is one.
     pub(crate) upload_progress: Option<Rc<BodyProgress>>,
     /// Whether the connection must not be reused because the server responded with HTTP/1.0, which cannot send a body of
     /// unknown length.
     pub(crate) must_close: bool,
     /// The response is a redirect or an error, so the server may not want the rest of the request.
-    pub(crate) is_redirect_or_error: bool,
+    pub(crate) has_redirect_or_error_status: bool,
     /// The idle timeout that the server announced for the connection, if any.
-    pub(crate) keep_alive: Option<Duration>,
+    pub(crate) server_keep_alive_timeout: Option<Duration>,
     /// The client connection to which this connection is pinned after NTLM or Negotiate authentication.
-    pub(crate) pin: Option<Rc<PinnedConnection>>,
+    pub(crate) pinned_connection: Option<Rc<PinnedConnection>>,
 }
 
 /// The leased connection, by protocol.
@@ -52,39 +52,39 @@ pub(crate) enum Connection {
 }
 
 impl Lease {
-    pub(super) fn new(pool: &Rc<Pool>, connection: Connection, is_reused: bool) -> Self {
-        if pool.tracks_load() {
-            pool.endpoint.in_flight.fetch_add(1, Relaxed);
+    pub(super) fn new(pool: &Rc<EndpointPool>, connection: Connection, is_reused: bool) -> Self {
+        if pool.tracks_requests_in_flight() {
+            pool.endpoint.requests_in_flight.fetch_add(1, Relaxed);
         }
         Self {
             connection: Some(connection),
             is_reused,
-            deadline: None,
-            idle_timeout: pool.state.config.idle_timeout,
-            counts_in_flight: false,
+            response_deadline: None,
+            body_idle_timeout: pool.upstream_state.config.idle_timeout,
+            is_counted_in_flight: false,
             upload_progress: None,
             must_close: false,
-            is_redirect_or_error: false,
-            keep_alive: None,
-            pin: None,
+            has_redirect_or_error_status: false,
+            server_keep_alive_timeout: None,
+            pinned_connection: None,
             pool: Rc::clone(pool),
         }
     }
 
     /// Returns a lease of a connection that is already pinned to a client.
-    pub(crate) fn pinned(pool: &Rc<Pool>, line: Http1Connection, pin: &Rc<PinnedConnection>) -> Self {
+    pub(crate) fn pinned(pool: &Rc<EndpointPool>, line: Http1Connection, pin: &Rc<PinnedConnection>) -> Self {
         let mut lease = Self::new(pool, Connection::Http1(line), true);
-        lease.pin = Some(Rc::clone(pin));
+        lease.pinned_connection = Some(Rc::clone(pin));
         lease
     }
 
-    pub(super) fn shared(pool: &Rc<Pool>, connection: &Rc<Http2Connection>, is_reused: bool) -> Self {
+    pub(super) fn shared(pool: &Rc<EndpointPool>, connection: &Rc<Http2Connection>, is_reused: bool) -> Self {
         connection.active_streams.set(connection.active_streams.get() + 1);
         let connection = Connection::Http2(Rc::clone(connection), http2::UploadTask::default());
         Self::new(pool, connection, is_reused)
     }
 
-    pub(crate) fn pool(&self) -> &Rc<Pool> {
+    pub(crate) fn pool(&self) -> &Rc<EndpointPool> {
         &self.pool
     }
 
@@ -105,7 +105,7 @@ impl Lease {
     /// Whether the request body is still being sent.
     pub(crate) fn is_uploading(&self) -> bool {
         match self.connection() {
-            Connection::Http1(line) => !line.is_ready(),
+            Connection::Http1(line) => !line.is_ready_for_request(),
             Connection::Http2(_, upload) => upload.is_running(),
         }
     }
@@ -115,13 +115,13 @@ impl Lease {
         let Some(progress) = self.upload_progress.take().filter(|_| self.is_uploading()) else {
             return self.return_to_pool();
         };
-        let upload = LateUpload {
+        let upload = UploadAfterResponse {
             progress,
-            is_rejected: self.is_redirect_or_error,
-            idle_timeout: self.pool.state.config.idle_timeout,
-            deadline: self.deadline,
+            is_rejected_by_server: self.has_redirect_or_error_status,
+            idle_timeout: self.pool.upstream_state.config.idle_timeout,
+            deadline: self.response_deadline,
         };
-        if self.pin.is_some()
+        if self.pinned_connection.is_some()
             && let Connection::Http1(line) = self.connection()
         {
             // The client's next request must find its pinned connection, and waits for the upload there.
@@ -131,7 +131,7 @@ impl Lease {
         spawn_local(async move {
             let has_ended = match self.connection() {
                 Connection::Http1(line) => line.supervise_upload(upload).await,
-                Connection::Http2(_, task) => upload.supervise(task.wait()).await,
+                Connection::Http2(_, task) => upload.wait_unless_stalled(task.wait()).await,
             };
             if has_ended {
                 self.return_to_pool();
@@ -142,9 +142,9 @@ impl Lease {
     fn return_to_pool(mut self) {
         let must_close = self.must_close;
         if let Some(Connection::Http1(line)) = self.connection.take_if(|it| it.is_http1() && !must_close) {
-            match self.pin.take() {
+            match self.pinned_connection.take() {
                 Some(pin) => pin.store(&self.pool, line),
-                None => self.pool.release(line, self.keep_alive),
+                None => self.pool.return_connection(line, self.server_keep_alive_timeout),
             }
         }
     }
@@ -171,23 +171,23 @@ impl Lease {
     /// Records that the server accepts no further requests on this HTTP/2 connection.
     pub(crate) fn mark_draining(&self) {
         if let Some(Connection::Http2(connection, _)) = &self.connection {
-            connection.has_goaway.set(true);
+            connection.has_received_goaway.set(true);
         }
     }
 
     /// Records that the server aborted a response.
-    pub(crate) fn record_failure(&self) {
+    pub(crate) fn record_endpoint_failure(&self) {
         self.pool.record_failure();
     }
 
     /// Counts an incomplete response in the metrics, regardless of which side caused it.
-    pub(crate) fn count_failure(&self, failure: UpstreamFailure) {
+    pub(crate) fn count_failure_in_metrics(&self, failure: UpstreamFailure) {
         self.pool.counters().record_failure(failure);
     }
 
     /// Returns a timer that enforces the idle timeout and the deadline of the response body.
     pub(crate) fn body_timer(&self) -> BodyTimer {
-        BodyTimer::new(self.idle_timeout, self.deadline)
+        BodyTimer::new(self.body_idle_timeout, self.response_deadline)
     }
 }
 
@@ -200,14 +200,16 @@ impl Connection {
 impl Drop for Lease {
     fn drop(&mut self) {
         let pool = &self.pool;
-        pool.counters().in_flight.sub(u64::from(self.counts_in_flight));
-        if pool.tracks_load() {
-            pool.endpoint.in_flight.fetch_sub(1, Relaxed);
+        pool.counters()
+            .requests_in_flight
+            .sub(u64::from(self.is_counted_in_flight));
+        if pool.tracks_requests_in_flight() {
+            pool.endpoint.requests_in_flight.fetch_sub(1, Relaxed);
         }
         if let Some(Connection::Http2(connection, _)) = self.connection.take() {
             connection.active_streams.set(connection.active_streams.get() - 1);
-            connection.idle_since_tick.set(pool.ticks.now());
-            let idle_max = pool.state.config.idle_connection_timeout;
+            connection.idle_since_tick.set(pool.tick_clock.now());
+            let idle_max = pool.upstream_state.config.idle_connection_timeout;
             connection
                 .idle_deadline
                 .set(idle_max.map(|idle_max| Instant::now() + idle_max));

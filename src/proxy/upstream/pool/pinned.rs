@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, header};
 
-use super::endpoint_pool::Pool;
+use super::endpoint_pool::EndpointPool;
 use super::lease::Lease;
 use crate::protocol::headers::hop_by_hop::has_header;
 use crate::upstream::client::http1::Http1Connection;
@@ -21,19 +21,19 @@ const CONNECTION_AUTH_SCHEMES: [&str; 2] = ["NTLM", "Negotiate"];
 /// Holds the upstream connection that is pinned to one client connection, between requests.
 #[derive(Default)]
 pub(crate) struct PinnedConnection {
-    idle: RefCell<Option<(Rc<Pool>, Http1Connection)>>,
+    idle: RefCell<Option<(Rc<EndpointPool>, Http1Connection)>>,
 }
 
 impl PinnedConnection {
     /// Stores a connection for the client's next request, and closes any previous one.
-    pub(crate) fn store(&self, pool: &Rc<Pool>, line: Http1Connection) {
+    pub(crate) fn store(&self, pool: &Rc<EndpointPool>, line: Http1Connection) {
         self.idle.replace(Some((Rc::clone(pool), line)));
     }
 
     /// Leases the pinned connection to the upstream `state`, after its previous exchange has finished. Returns `None` if there
     /// is none, or if the server has closed it.
-    pub(crate) async fn lease(self: &Rc<Self>, state: &Arc<UpstreamState>) -> Option<Lease> {
-        let is_match = |(pool, _): &mut (Rc<Pool>, Http1Connection)| pool.belongs_to(state);
+    pub(crate) async fn take_lease(self: &Rc<Self>, state: &Arc<UpstreamState>) -> Option<Lease> {
+        let is_match = |(pool, _): &mut (Rc<EndpointPool>, Http1Connection)| pool.belongs_to(state);
         let (pool, line) = self.idle.borrow_mut().take_if(is_match)?;
         let is_open = line.wait_ready().await;
         is_open.then(|| Lease::pinned(&pool, line, self))
@@ -47,15 +47,15 @@ impl PinnedConnection {
 
 /// Returns whether the request `headers` authenticate the connection with NTLM or Negotiate.
 pub(crate) fn has_connection_auth(headers: &HeaderMap) -> bool {
-    has_scheme(headers, &header::AUTHORIZATION)
+    has_connection_auth_scheme(headers, &header::AUTHORIZATION)
 }
 
 /// Returns whether the response `headers` start or continue an NTLM or Negotiate challenge.
 pub(crate) fn requests_connection_auth(headers: &HeaderMap) -> bool {
-    has_scheme(headers, &header::WWW_AUTHENTICATE)
+    has_connection_auth_scheme(headers, &header::WWW_AUTHENTICATE)
 }
 
-fn has_scheme(headers: &HeaderMap, field: &HeaderName) -> bool {
+fn has_connection_auth_scheme(headers: &HeaderMap, field: &HeaderName) -> bool {
     if !has_header(headers, field) {
         return false;
     }

@@ -10,7 +10,7 @@ use http::{Response, Version};
 use crate::protocol::body::{BodyProgress, RequestBody};
 use crate::protocol::headers::hop_by_hop::keep_alive_timeout;
 use crate::upstream::client::message::{SendError, SendResult, UpstreamBody};
-use crate::upstream::error::{LossReason, UpstreamError};
+use crate::upstream::error::{RequestLossReason, UpstreamError};
 use crate::upstream::pool::lease::Lease;
 
 /// An upstream's response, and the connection that still carries its body.
@@ -28,15 +28,15 @@ pub(crate) enum AttemptResult {
     Response(UpstreamResponse),
     /// No byte of the request was written. Contains its unused body.
     Unsent(RequestBody),
-    /// No response arrived. If the request was lost, the `LossReason` says whether the server may have processed it.
-    Failed(UpstreamError, Option<LossReason>),
+    /// No response arrived. If the request was lost, the `RequestLossReason` says whether the server may have processed it.
+    Failed(UpstreamError, Option<RequestLossReason>),
 }
 
 /// The timer for the response headers of one attempt.
 pub(crate) struct ResponseTimer {
     /// The response timeout; `None` waits indefinitely.
     pub(crate) timeout: Option<Duration>,
-    pub(crate) started: Instant,
+    pub(crate) started_at: Instant,
 }
 
 impl ResponseTimer {
@@ -44,7 +44,7 @@ impl ResponseTimer {
     ///
     /// # Errors
     /// The response timed out, or the client stopped sending its body.
-    pub(crate) async fn wait(
+    pub(crate) async fn wait_for_response(
         &self,
         mut sent: Pin<&mut impl Future<Output = SendResult>>,
         progress: Option<&BodyProgress>,
@@ -52,7 +52,7 @@ impl ResponseTimer {
         let Some(timeout) = self.timeout else {
             return Ok(sent.await);
         };
-        let mut deadline = tokio::time::Instant::from(self.started) + timeout;
+        let mut deadline = tokio::time::Instant::from(self.started_at) + timeout;
         loop {
             if let Ok(sent) = tokio::time::timeout_at(deadline, sent.as_mut()).await {
                 return Ok(sent);
@@ -61,7 +61,7 @@ impl ResponseTimer {
             let moved_at = progress.and_then(BodyProgress::last_frame_at);
             match moved_at.map(|at| at + timeout) {
                 Some(later) if later > deadline => deadline = later,
-                _ if progress.is_some_and(BodyProgress::waits_for_client) => {
+                _ if progress.is_some_and(BodyProgress::awaits_client) => {
                     return Err(UpstreamError::ClientStalled);
                 }
                 _ => return Err(UpstreamError::ResponseTimeout),
@@ -81,8 +81,8 @@ impl AttemptResult {
             Ok(Ok(response)) => {
                 lease.upload_progress = progress;
                 lease.must_close = response.version() < Version::HTTP_11;
-                lease.is_redirect_or_error = response.status().as_u16() >= 300;
-                lease.keep_alive = keep_alive_timeout(response.headers());
+                lease.has_redirect_or_error_status = response.status().as_u16() >= 300;
+                lease.server_keep_alive_timeout = keep_alive_timeout(response.headers());
                 Self::Response(UpstreamResponse { response, lease })
             }
             Ok(Err(error)) => Self::from_failure(error, &lease, progress.as_deref()),
@@ -104,15 +104,15 @@ impl AttemptResult {
         } else if fault.is_invalid_http() {
             UpstreamError::InvalidResponse
         } else {
-            UpstreamError::Broken(fault)
+            UpstreamError::ConnectionBroken(fault)
         };
-        let loss = LossReason::from_error(&error);
-        if loss == Some(LossReason::GoAway) {
+        let loss = RequestLossReason::from_error(&error);
+        if loss == Some(RequestLossReason::GoAway) {
             lease.mark_draining();
         }
         let loss = loss.map(|loss| {
             if is_undelivered {
-                LossReason::Undelivered
+                RequestLossReason::Undelivered
             } else {
                 loss
             }
@@ -135,26 +135,26 @@ mod tests {
 
     /// Returns the seconds until the timeout for a server that never responds, if the only frame of the request body is sent
     /// after `frame_at` seconds.
-    async fn timeout_seconds(frame_at: u64) -> u64 {
+    async fn seconds_until_timeout(frame_at: u64) -> u64 {
         let begun = Instant::now();
         let progress = BodyProgress::default();
         let timeout_seconds = ResponseTimer {
             timeout: Some(Duration::from_secs(3)),
-            started: begun.into_std(),
+            started_at: begun.into_std(),
         };
         let upload = async {
             sleep(Duration::from_secs(frame_at)).await;
             progress.record(&Poll::Ready(Some(Ok(Frame::data(Bytes::from("hi"))))));
         };
         let sent = pin!(std::future::pending());
-        let (result, ()) = tokio::join!(timeout_seconds.wait(sent, Some(&progress)), upload);
+        let (result, ()) = tokio::join!(timeout_seconds.wait_for_response(sent, Some(&progress)), upload);
         assert!(matches!(result, Err(UpstreamError::ResponseTimeout)));
         begun.elapsed().as_secs()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_server_has_its_time_from_the_last_of_the_request_and_no_more() {
-        assert_eq!(timeout_seconds(0).await, 3);
-        assert_eq!(timeout_seconds(2).await, 5);
+        assert_eq!(seconds_until_timeout(0).await, 3);
+        assert_eq!(seconds_until_timeout(2).await, 5);
     }
 }

@@ -2,16 +2,21 @@
 
 use std::fmt::Display;
 
-use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug};
+use weir_telemetry::log::{REQUEST_TARGET, debug, run_if_debug_enabled};
 
 use super::retry::ForwardParams;
-use crate::upstream::load_balancer::worker::Upstream;
-use crate::upstream::pool::endpoint_pool::Pool;
+use crate::upstream::load_balancer::worker::WorkerUpstream;
+use crate::upstream::pool::endpoint_pool::EndpointPool;
 
 /// Logs the endpoint of the next attempt, and whether its connection was used before.
 #[inline]
-pub(crate) fn log_endpoint(params: &ForwardParams<'_>, upstream: &Upstream, pool: &Pool, reused: bool) {
-    if_debug(move || {
+pub(crate) fn log_selected_endpoint(
+    params: &ForwardParams<'_>,
+    upstream: &WorkerUpstream,
+    pool: &EndpointPool,
+    reused: bool,
+) {
+    run_if_debug_enabled(move || {
         debug!(
             target: REQUEST_TARGET,
             request_id = request_id_str(params),
@@ -26,8 +31,8 @@ pub(crate) fn log_endpoint(params: &ForwardParams<'_>, upstream: &Upstream, pool
 
 /// Logs that the attempt on the endpoint of `pool` failed, and that another attempt follows.
 #[inline]
-pub(crate) fn log_retry(params: &ForwardParams<'_>, pool: &Pool, reason: &dyn Display) {
-    if_debug(|| {
+pub(crate) fn log_retry(params: &ForwardParams<'_>, pool: &EndpointPool, reason: &dyn Display) {
+    run_if_debug_enabled(|| {
         debug!(
             target: REQUEST_TARGET,
             request_id = request_id_str(params),
@@ -41,8 +46,8 @@ pub(crate) fn log_retry(params: &ForwardParams<'_>, pool: &Pool, reason: &dyn Di
 
 /// Logs that the retry budget prevented a retry.
 #[inline]
-pub(crate) fn log_budget_exhausted(params: &ForwardParams<'_>) {
-    if_debug(move || {
+pub(crate) fn log_retry_budget_exhausted(params: &ForwardParams<'_>) {
+    run_if_debug_enabled(move || {
         debug!(
             target: REQUEST_TARGET,
             request_id = request_id_str(params),

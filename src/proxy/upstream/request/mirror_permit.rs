@@ -2,27 +2,27 @@
 
 use std::rc::Rc;
 
-use crate::upstream::load_balancer::worker::Upstream;
+use crate::upstream::load_balancer::worker::WorkerUpstream;
 
 /// The maximum number of mirrored requests in flight per worker and upstream. It limits the bodies and connections that a
 /// stalled upstream can hold.
-const IN_FLIGHT_MAX: u32 = 100;
+const MIRRORS_IN_FLIGHT_MAX: u32 = 100;
 
 /// A permit for one mirrored request in flight, released on drop.
-pub(crate) struct MirrorPermit(Rc<Upstream>);
+pub(crate) struct MirrorPermit(Rc<WorkerUpstream>);
 
 impl MirrorPermit {
     /// Returns a permit, or `None` if `upstream` is at the limit.
-    pub(crate) fn try_acquire(upstream: &Rc<Upstream>) -> Option<Self> {
+    pub(crate) fn try_acquire(upstream: &Rc<WorkerUpstream>) -> Option<Self> {
         let in_flight = upstream.mirrors_in_flight.get();
-        (in_flight < IN_FLIGHT_MAX).then(|| {
+        (in_flight < MIRRORS_IN_FLIGHT_MAX).then(|| {
             upstream.mirrors_in_flight.set(in_flight + 1);
             Self(Rc::clone(upstream))
         })
     }
 
     /// Returns the upstream that receives the mirrored request.
-    pub(crate) fn upstream(&self) -> &Upstream {
+    pub(crate) fn upstream(&self) -> &WorkerUpstream {
         &self.0
     }
 

@@ -29,14 +29,14 @@ use super::replay::{RetryBody, clone_head, is_idempotent};
 use crate::protocol::body::{BodyProgress, RequestBody};
 use crate::protocol::headers::hop_by_hop::{has_connection_close, has_header};
 use crate::runtime::deferred::{Deferred, boxed, ready_later, ready_now};
-use crate::telemetry::metrics::Shard;
+use crate::telemetry::metrics::WorkerCounters;
 use crate::upstream::client::message::{SendOptions, SendResult};
 use crate::upstream::cluster::retry_budget::RetryPermit;
 use crate::upstream::cluster::target::HttpVersion;
-use crate::upstream::error::{LossReason, UpstreamError};
+use crate::upstream::error::{RequestLossReason, UpstreamError};
 use crate::upstream::load_balancer::tried::TriedEndpoints;
-use crate::upstream::load_balancer::worker::{ConnectionRequest, Upstream};
-use crate::upstream::pool::endpoint_pool::{Checkout, ConnectPermit, Pool};
+use crate::upstream::load_balancer::worker::{ConnectionRequest, WorkerUpstream};
+use crate::upstream::pool::endpoint_pool::{Checkout, ConnectPermit, EndpointPool};
 use crate::upstream::pool::lease::{Connection, Lease};
 use crate::upstream::pool::pinned::{PinnedConnection, has_connection_auth, requests_connection_auth};
 use crate::upstream::timeouts::Timeouts;
@@ -53,13 +53,13 @@ pub(crate) struct ForwardParams<'r> {
     pub(crate) is_mirror: bool,
     /// The path and query, which are appended to the target's base path.
     pub(crate) path: Cow<'r, PathAndQuery>,
-    /// The load balancing hash, from [`Upstream::hash`].
-    pub(crate) hash: Option<u64>,
-    pub(crate) shard: &'r Shard,
+    /// The load balancing hash, from [`WorkerUpstream::hash_request`].
+    pub(crate) balancing_hash: Option<u64>,
+    pub(crate) metrics_shard: &'r WorkerCounters,
     /// The upstream connection that is pinned to the client, if any.
     pub(crate) pinned: &'r Rc<PinnedConnection>,
     /// The time at which forwarding began.
-    pub(crate) started: Instant,
+    pub(crate) started_at: Instant,
     pub(crate) timeouts: Timeouts,
     pub(crate) options: SendOptions,
 }
@@ -67,25 +67,25 @@ pub(crate) struct ForwardParams<'r> {
 /// A request, and the state of the attempts to send it to the endpoints of an upstream.
 ///
 /// It owns the request to keep the futures below small, because each is copied as a whole before it runs.
-pub(crate) struct Attempts<'r> {
-    upstream: &'r Upstream,
+pub(crate) struct RequestAttempts<'r> {
+    upstream: &'r WorkerUpstream,
     params: ForwardParams<'r>,
     /// The request to send. Each attempt takes the body and leaves the headers.
     request: Request<RequestBody>,
     /// Whether the client sent a Host. Otherwise each endpoint adds its own.
-    has_host: bool,
+    has_client_host_header: bool,
     /// The body of the current attempt, if it may be sent again.
     retry_body: Option<RetryBody>,
     is_idempotent: bool,
     /// The number of attempts that remain, including the next one.
     attempts_left: u32,
     /// The number of retries so far, excluding those of connection attempts.
-    retries: u32,
+    retry_count: u32,
     tried: TriedEndpoints,
     /// Whether a closed pooled connection was replaced. All further attempts then need a new connection.
     needs_new_conn: bool,
     /// The required HTTP version, if any.
-    protocol: Option<HttpVersion>,
+    required_version: Option<HttpVersion>,
     /// Whether the request authenticates its connection, which no other client may use afterward.
     has_connection_auth: bool,
     /// The budget permit for the current retry.
@@ -94,24 +94,24 @@ pub(crate) struct Attempts<'r> {
     has_response: bool,
 }
 
-impl Drop for Attempts<'_> {
+impl Drop for RequestAttempts<'_> {
     fn drop(&mut self) {
         let slot = self.upstream.counters();
-        slot.in_flight.sub(u64::from(!self.has_response));
+        slot.requests_in_flight.sub(u64::from(!self.has_response));
     }
 }
 
 /// The step after an attempt: the final result of the request, or the delay before the next attempt.
-type NextStep = ControlFlow<Result<UpstreamResponse, UpstreamError>, Duration>;
+type StepAfterAttempt = ControlFlow<Result<UpstreamResponse, UpstreamError>, Duration>;
 
-impl<'r> Attempts<'r> {
+impl<'r> RequestAttempts<'r> {
     /// Prepares the attempts, and starts counting `request` as in flight to `upstream`.
     pub(crate) fn new(
-        upstream: &'r Upstream,
+        upstream: &'r WorkerUpstream,
         params: ForwardParams<'r>,
         mut request: Request<RequestBody>,
     ) -> Self {
-        upstream.counters().in_flight.add(1);
+        upstream.counters().requests_in_flight.add(1);
         let config = &upstream.state.config;
         let is_idempotent = is_idempotent(request.method());
         if is_idempotent && retries_on_status(config) && !params.options.is_memory_low {
@@ -126,14 +126,15 @@ impl<'r> Attempts<'r> {
             upstream,
             params,
             is_idempotent,
-            has_host: has_header(request.headers(), &header::HOST),
+            has_client_host_header: has_header(request.headers(), &header::HOST),
             request,
             retry_body: None,
             attempts_left: config.retries.tries,
-            retries: 0,
+            retry_count: 0,
             tried: TriedEndpoints::default(),
             needs_new_conn: false,
-            protocol: ((is_upgrade || authenticates) && is_auto_protocol).then_some(HttpVersion::Http1),
+            required_version: ((is_upgrade || authenticates) && is_auto_protocol)
+                .then_some(HttpVersion::Http1),
             has_connection_auth: authenticates,
             permit: None,
             has_response: false,
@@ -141,8 +142,8 @@ impl<'r> Attempts<'r> {
     }
 
     /// Returns the time at which the request was ready to be sent.
-    pub(crate) fn started(&self) -> Instant {
-        self.params.started
+    pub(crate) fn started_at(&self) -> Instant {
+        self.params.started_at
     }
 
     /// Records the cause of the failure for operators.
@@ -158,39 +159,39 @@ impl<'r> Attempts<'r> {
     ///
     /// # Errors
     /// [`UpstreamError`] if no endpoint responded in time.
-    pub(crate) async fn response(&mut self) -> Result<UpstreamResponse, UpstreamError> {
+    pub(crate) async fn fetch_response(&mut self) -> Result<UpstreamResponse, UpstreamError> {
         let Some(timeout) = self.params.timeouts.total else {
-            return self.run().await;
+            return self.run_retry_loop().await;
         };
-        let deadline = self.params.started + timeout;
-        let reply = boxed(tokio::time::timeout_at(deadline.into(), self.run())).await;
+        let deadline = self.params.started_at + timeout;
+        let reply = boxed(tokio::time::timeout_at(deadline.into(), self.run_retry_loop())).await;
         let mut reply = reply.map_err(|_| UpstreamError::TotalTimeout)??;
-        reply.lease.deadline = Some(deadline);
+        reply.lease.response_deadline = Some(deadline);
         Ok(reply)
     }
 
-    async fn run(&mut self) -> Result<UpstreamResponse, UpstreamError> {
-        let mut now = self.params.started;
+    async fn run_retry_loop(&mut self) -> Result<UpstreamResponse, UpstreamError> {
+        let mut now = self.params.started_at;
         loop {
             self.attempts_left = self.attempts_left.saturating_sub(1);
-            let Some(mut lease) = self.lease(&mut now).await? else {
+            let Some(mut lease) = self.acquire_connection(&mut now).await? else {
                 continue;
             };
-            lease.idle_timeout = self.params.timeouts.idle;
+            lease.body_idle_timeout = self.params.timeouts.idle;
             let progress = self.request.body().progress();
             let timer = ResponseTimer {
                 timeout: self.params.timeouts.response,
-                started: now,
+                started_at: now,
             };
             // The block keeps the response, which is large, out of the future.
             let pause = {
                 let outcome = {
-                    let sent = pin!(self.send(&lease, now));
-                    timer.wait(sent, progress.as_deref()).await
+                    let sent = pin!(self.send_attempt(&lease, now));
+                    timer.wait_for_response(sent, progress.as_deref()).await
                 };
-                match self.next_step(outcome, lease, progress) {
-                    NextStep::Break(result) => return result,
-                    NextStep::Continue(pause) => pause,
+                match self.decide_next_step(outcome, lease, progress) {
+                    StepAfterAttempt::Break(result) => return result,
+                    StepAfterAttempt::Continue(pause) => pause,
                 }
             };
             if !pause.is_zero() {
@@ -201,27 +202,30 @@ impl<'r> Attempts<'r> {
     }
 
     /// Returns a connection to the next endpoint, or `None` if another endpoint must be tried.
-    fn lease<'a>(&'a mut self, now: &'a mut Instant) -> Deferred<'a, Result<Option<Lease>, UpstreamError>> {
+    fn acquire_connection<'a>(
+        &'a mut self,
+        now: &'a mut Instant,
+    ) -> Deferred<'a, Result<Option<Lease>, UpstreamError>> {
         let is_pinned = self.params.pinned.has_connection() && !self.needs_new_conn;
         let reserved = (!is_pinned).then(|| self.upstream.reserve_now(&self.connection_request(), *now));
         match reserved.flatten() {
-            Some(Checkout::Lease(lease)) => ready_now(Ok(Some(self.log_selected(lease)))),
-            Some(Checkout::Connect(permit)) => ready_later(self.connect(permit, now)),
+            Some(Checkout::Lease(lease)) => ready_now(Ok(Some(self.log_selected_endpoint(lease)))),
+            Some(Checkout::PermitToConnect(permit)) => ready_later(self.connect(permit, now)),
             None => ready_later(self.wait_for_lease(is_pinned, now)),
         }
     }
 
     fn connection_request(&self) -> ConnectionRequest<'_> {
         ConnectionRequest {
-            hash: self.params.hash,
+            balancing_hash: self.params.balancing_hash,
             tried: &self.tried,
             needs_new_conn: self.needs_new_conn,
-            version: self.protocol,
+            required_version: self.required_version,
         }
     }
 
-    fn log_selected(&self, lease: Lease) -> Lease {
-        debug_events::log_endpoint(&self.params, self.upstream, lease.pool(), lease.is_reused);
+    fn log_selected_endpoint(&self, lease: Lease) -> Lease {
+        debug_events::log_selected_endpoint(&self.params, self.upstream, lease.pool(), lease.is_reused);
         lease
     }
 
@@ -231,13 +235,13 @@ impl<'r> Attempts<'r> {
         is_pinned: bool,
         now: &mut Instant,
     ) -> Result<Option<Lease>, UpstreamError> {
-        if is_pinned && let Some(lease) = self.params.pinned.lease(&self.upstream.state).await {
-            return Ok(Some(self.log_selected(lease)));
+        if is_pinned && let Some(lease) = self.params.pinned.take_lease(&self.upstream.state).await {
+            return Ok(Some(self.log_selected_endpoint(lease)));
         }
         let reserved = self.upstream.reserve(&self.connection_request(), now).await?;
         match reserved {
-            Checkout::Lease(lease) => Ok(Some(self.log_selected(lease))),
-            Checkout::Connect(permit) => boxed(self.connect(permit, now)).await,
+            Checkout::Lease(lease) => Ok(Some(self.log_selected_endpoint(lease))),
+            Checkout::PermitToConnect(permit) => boxed(self.connect(permit, now)).await,
         }
     }
 
@@ -247,17 +251,17 @@ impl<'r> Attempts<'r> {
         now: &mut Instant,
     ) -> Result<Option<Lease>, UpstreamError> {
         let pool = Rc::clone(&permit.pool);
-        debug_events::log_endpoint(&self.params, self.upstream, &pool, false);
+        debug_events::log_selected_endpoint(&self.params, self.upstream, &pool, false);
         match permit.connect().await {
             Ok(lease) => {
-                self.params.shard.upstream_connections.add(1);
+                self.params.metrics_shard.upstream_connections_opened.add(1);
                 // The response timeout starts once the connection is established.
                 *now = Instant::now();
                 Ok(Some(lease))
             }
             // The endpoint may support only HTTP/2. The request is then sent without the upgrade, which any server may
             // ignore (RFC 9110 §7.8).
-            Err(error @ UpstreamError::TlsHandshake(_)) if self.protocol.take().is_some() => {
+            Err(error @ UpstreamError::TlsHandshake(_)) if self.required_version.take().is_some() => {
                 debug_events::log_retry(&self.params, &pool, &error);
                 self.attempts_left = self.attempts_left.saturating_add(1);
                 *now = Instant::now();
@@ -266,8 +270,10 @@ impl<'r> Attempts<'r> {
             Err(error) => {
                 pool.record_failure();
                 self.tried.add_unreachable(&pool);
-                let started = self.params.started;
-                let is_free = self.upstream.is_uncounted_connect(&self.tried, &error, started);
+                let started = self.params.started_at;
+                let is_free = self
+                    .upstream
+                    .is_exempt_from_attempt_limit(&self.tried, &error, started);
                 self.attempts_left += u32::from(is_free && self.config().retries.tries > 1);
                 if !error.is_connect_failure() || self.attempts_left == 0 {
                     return Err(error);
@@ -280,7 +286,7 @@ impl<'r> Attempts<'r> {
     }
 
     /// Addresses the request to the endpoint of `lease`, sends it, and buffers the body for a retry.
-    fn send(&mut self, lease: &Lease, now: Instant) -> impl Future<Output = SendResult> + use<> {
+    fn send_attempt(&mut self, lease: &Lease, now: Instant) -> impl Future<Output = SendResult> + use<> {
         if (lease.protocol() == HttpVersion::Http2 || lease.is_reused) && !self.params.options.is_memory_low {
             let bytes_max = self.config().retries.body_bytes_max;
             self.request.body_mut().enable_replay(bytes_max);
@@ -291,14 +297,14 @@ impl<'r> Attempts<'r> {
         let (target, path, options) = (lease.pool().target(), &self.params.path, &self.params.options);
         match lease.connection() {
             Connection::Http1(line) => {
-                target.prepare(&mut self.request, path, HttpVersion::Http1);
+                target.prepare_request(&mut self.request, path, HttpVersion::Http1);
                 let body = std::mem::take(self.request.body_mut());
-                Either::Left(line.exchange(&self.request, body, options))
+                Either::Left(line.start_exchange(&self.request, body, options))
             }
             Connection::Http2(connection, upload) => {
                 let mut request = clone_head(&self.request);
                 *request.body_mut() = std::mem::take(self.request.body_mut());
-                target.prepare(&mut request, path, HttpVersion::Http2);
+                target.prepare_request(&mut request, path, HttpVersion::Http2);
                 let responder = options.interim_responder.clone();
                 Either::Right(boxed(connection.send(request, responder, upload, now)))
             }
@@ -306,12 +312,12 @@ impl<'r> Attempts<'r> {
     }
 
     /// Decides the next step from the result of an attempt.
-    fn next_step(
+    fn decide_next_step(
         &mut self,
         outcome: Result<SendResult, UpstreamError>,
         lease: Lease,
         progress: Option<Rc<BodyProgress>>,
-    ) -> NextStep {
+    ) -> StepAfterAttempt {
         let pool = Rc::clone(lease.pool());
         let is_reused = lease.is_reused;
         let mut result = AttemptResult::new(outcome, lease, progress);
@@ -320,15 +326,15 @@ impl<'r> Attempts<'r> {
                 response.status() == StatusCode::UNAUTHORIZED && requests_connection_auth(response.headers())
             };
             if self.has_connection_auth || is_challenge() {
-                lease.pin = Some(Rc::clone(self.params.pinned));
+                lease.pinned_connection = Some(Rc::clone(self.params.pinned));
             }
         }
         match result {
-            AttemptResult::Response(reply) if is_reused && is_idle_timeout(&reply) => {
-                self.on_idle_timeout(reply, &pool)
+            AttemptResult::Response(reply) if is_reused && is_idle_408_response(&reply) => {
+                self.on_idle_408_response(reply, &pool)
             }
             AttemptResult::Response(reply) => self.on_response(reply, &pool),
-            AttemptResult::Unsent(unsent) => self.on_unsent(unsent, &pool),
+            AttemptResult::Unsent(unsent) => self.on_unsent_request(unsent, &pool),
             AttemptResult::Failed(error, loss) => self.on_failure((error, loss), is_reused, &pool),
         }
     }
@@ -336,58 +342,58 @@ impl<'r> Attempts<'r> {
     /// Handles a 408 that may be the timeout of an idle connection (RFC 9110 §15.5.9). An application that has processed the
     /// request can send the same response.
     #[cold]
-    fn on_idle_timeout(&mut self, reply: UpstreamResponse, pool: &Rc<Pool>) -> NextStep {
+    fn on_idle_408_response(&mut self, reply: UpstreamResponse, pool: &Rc<EndpointPool>) -> StepAfterAttempt {
         let is_safe = self.is_idempotent || reply.lease.is_request_undelivered();
-        if is_safe && !self.needs_new_conn && self.restore_body() && self.replace_connection(pool) {
+        if is_safe && !self.needs_new_conn && self.restore_buffered_body() && self.replace_connection(pool) {
             debug_events::log_retry(&self.params, pool, &"idle connection timed out (408)");
-            return NextStep::Continue(Duration::ZERO);
+            return StepAfterAttempt::Continue(Duration::ZERO);
         }
         self.on_response(reply, pool)
     }
 
-    fn on_response(&mut self, mut reply: UpstreamResponse, pool: &Rc<Pool>) -> NextStep {
+    fn on_response(&mut self, mut reply: UpstreamResponse, pool: &Rc<EndpointPool>) -> StepAfterAttempt {
         let status = reply.response.status();
         if self.config().ejection.statuses.contains(&status) {
             pool.record_failure();
         } else {
             pool.endpoint.record_success();
-            self.tried.record_success(pool);
+            self.tried.readmit_fallback_endpoint(pool);
         }
-        // `restore_body` comes last, because it aborts an upload that is still in progress.
+        // `restore_buffered_body` comes last, because it aborts an upload that is still in progress.
         if self.is_idempotent
             && self.is_retry_status(status)
             && self.retry_body.is_some()
             && self.may_retry()
-            && self.restore_body()
+            && self.restore_buffered_body()
         {
             debug_events::log_retry(&self.params, pool, &format_args!("status {}", status.as_u16()));
             if reply.response.body().is_end_stream() && !reply.lease.is_uploading() {
                 reply.lease.release();
             }
-            return NextStep::Continue(self.begin_retry(pool));
+            return StepAfterAttempt::Continue(self.begin_retry(pool));
         }
         self.upstream.state.failure_streak.record_success();
         self.has_response = true;
-        reply.lease.counts_in_flight = true;
-        NextStep::Break(Ok(reply))
+        reply.lease.is_counted_in_flight = true;
+        StepAfterAttempt::Break(Ok(reply))
     }
 
     /// Handles a connection that closed before any byte of the request was sent.
     #[cold]
-    fn on_unsent(&mut self, body: RequestBody, pool: &Rc<Pool>) -> NextStep {
+    fn on_unsent_request(&mut self, body: RequestBody, pool: &Rc<EndpointPool>) -> StepAfterAttempt {
         if !self.replace_connection(pool) {
             let error = io::Error::from(io::ErrorKind::ConnectionReset);
-            return NextStep::Break(Err(UpstreamError::Connect(error)));
+            return StepAfterAttempt::Break(Err(UpstreamError::Connect(error)));
         }
         debug_events::log_retry(&self.params, pool, &"connection closed before sending");
         self.prepare_retry(body);
-        NextStep::Continue(Duration::ZERO)
+        StepAfterAttempt::Continue(Duration::ZERO)
     }
 
     /// Restores the `body` of the request, and removes the Host that an endpoint has added.
     fn prepare_retry(&mut self, body: RequestBody) {
         *self.request.body_mut() = body;
-        if !self.has_host {
+        if !self.has_client_host_header {
             self.request.headers_mut().remove(header::HOST);
         }
     }
@@ -395,42 +401,42 @@ impl<'r> Attempts<'r> {
     #[cold]
     fn on_failure(
         &mut self,
-        (error, loss): (UpstreamError, Option<LossReason>),
+        (error, loss): (UpstreamError, Option<RequestLossReason>),
         is_reused: bool,
-        pool: &Rc<Pool>,
-    ) -> NextStep {
+        pool: &Rc<EndpointPool>,
+    ) -> StepAfterAttempt {
         let (is_safe, is_free) = match loss {
-            Some(LossReason::GoAway | LossReason::Undelivered) => (true, true),
-            Some(LossReason::RefusedStream) => (true, false),
-            Some(LossReason::Unknown) => (self.is_idempotent, is_reused && !self.needs_new_conn),
+            Some(RequestLossReason::GoAway | RequestLossReason::Undelivered) => (true, true),
+            Some(RequestLossReason::RefusedStream) => (true, false),
+            Some(RequestLossReason::Unknown) => (self.is_idempotent, is_reused && !self.needs_new_conn),
             None => (false, false),
         };
-        if error.failure().is_some() && !is_free {
+        if error.failure_label().is_some() && !is_free {
             pool.record_failure();
         }
-        if is_safe && self.restore_body() {
+        if is_safe && self.restore_buffered_body() {
             if is_free && self.replace_connection(pool) {
                 debug_events::log_retry(&self.params, pool, &error);
-                return NextStep::Continue(Duration::ZERO);
+                return StepAfterAttempt::Continue(Duration::ZERO);
             }
             if self.config().retries.on_reset && self.may_retry() {
                 debug_events::log_retry(&self.params, pool, &error);
-                return NextStep::Continue(self.begin_retry(pool));
+                return StepAfterAttempt::Continue(self.begin_retry(pool));
             }
         }
-        NextStep::Break(Err(error))
+        StepAfterAttempt::Break(Err(error))
     }
 
     /// Restores the buffered body for the next attempt. Returns false if there is none.
     #[cold]
-    fn restore_body(&mut self) -> bool {
+    fn restore_buffered_body(&mut self) -> bool {
         let body = self.retry_body.take().and_then(RetryBody::into_body);
         body.map(|body| self.prepare_retry(body)).is_some()
     }
 
     /// Returns whether to retry over a new connection, after a connection of `pool` closed before the server processed the
     /// request. The first replacement is not counted. Later ones have the same limit as failed connection attempts.
-    fn replace_connection(&mut self, pool: &Rc<Pool>) -> bool {
+    fn replace_connection(&mut self, pool: &Rc<EndpointPool>) -> bool {
         if !self.needs_new_conn {
             self.needs_new_conn = true;
             self.attempts_left = self.attempts_left.saturating_add(1);
@@ -454,23 +460,23 @@ impl<'r> Attempts<'r> {
         }
         let state = &self.upstream.state;
         if self.permit.is_none() {
-            self.permit = state.retry_budget.try_acquire(state.in_flight());
+            self.permit = state.retry_budget.try_acquire(state.requests_in_flight());
         }
         if self.permit.is_none() {
-            debug_events::log_budget_exhausted(&self.params);
-            self.upstream.counters().retries_denied.add(1);
+            debug_events::log_retry_budget_exhausted(&self.params);
+            self.upstream.counters().retries_over_budget.add(1);
         }
         self.permit.is_some()
     }
 
     /// Records a retry after a failure on `pool`. Returns the backoff before the next attempt.
     #[cold]
-    fn begin_retry(&mut self, pool: &Rc<Pool>) -> Duration {
+    fn begin_retry(&mut self, pool: &Rc<EndpointPool>) -> Duration {
         self.upstream.counters().retries.add(1);
         self.tried.add(pool);
-        let delay_max = BASE_BACKOFF.saturating_mul(1 << self.retries.min(5));
-        self.retries += 1;
-        self.upstream.jitter(delay_max)
+        let delay_max = BASE_BACKOFF.saturating_mul(1 << self.retry_count.min(5));
+        self.retry_count += 1;
+        self.upstream.random_jitter(delay_max)
     }
 
     /// Returns whether to buffer the body, which is useful if a retry after the attempt on `lease` may be both safe and
@@ -485,9 +491,9 @@ impl<'r> Attempts<'r> {
 }
 
 /// Returns whether a response is a 408 with `Connection: close`, which servers send when they close an idle connection.
-fn is_idle_timeout(UpstreamResponse { response, lease }: &UpstreamResponse) -> bool {
+fn is_idle_408_response(UpstreamResponse { response, lease }: &UpstreamResponse) -> bool {
     let progress = lease.upload_progress();
-    let waits_for_client = progress.is_some_and(BodyProgress::waits_for_client);
+    let waits_for_client = progress.is_some_and(BodyProgress::awaits_client);
     response.status() == StatusCode::REQUEST_TIMEOUT
         && has_connection_close(response.headers())
         && !waits_for_client

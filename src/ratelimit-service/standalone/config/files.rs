@@ -14,9 +14,9 @@ use tokio::sync::mpsc;
 use weir_config::ConfigError;
 use weir_telemetry::problem::ServiceProblem as Problem;
 
-use super::loader::{Loader, error, file_origin};
+use super::loader::{DescriptorTreeLoader, config_error, file_origin};
 use super::yaml::{self, BYTES_MAX};
-use crate::descriptors::tree::Tree;
+use crate::descriptors::tree::DescriptorTree;
 use crate::standalone::ConfigUpdate;
 use crate::standalone::environment::FileSettings;
 use crate::standalone::state::{Standalone, run_blocking};
@@ -49,14 +49,15 @@ pub(crate) async fn watch(service: &Standalone, files: &FileSettings, updates: m
         let is_changed = loaded.as_ref() != Some(&current);
         let is_stable = loaded.is_none() || previous.as_ref() == Some(&current);
         let has_same_root = |loaded: &DirSnapshot| loaded.root == current.root && loaded.files.is_ok();
-        let is_unwatched =
-            files.watch_root && service.tree.load().is_some() && loaded.as_ref().is_some_and(has_same_root);
+        let is_unwatched = files.watch_root
+            && service.descriptor_tree.load().is_some()
+            && loaded.as_ref().is_some_and(has_same_root);
         let is_ignored = is_changed && is_stable && is_unwatched;
-        let directory = is_ignored.then(|| files.directory.display().to_string());
+        let directory = is_ignored.then(|| files.config_directory.display().to_string());
         service.problems.set(Problem::ChangeIgnored, directory);
         if is_changed && is_stable && !is_unwatched {
             let (contents, merge_domains) = (current.files.clone(), service.environment.merge_domains);
-            let update = run_blocking(move || load(&contents?, merge_domains)).await;
+            let update = run_blocking(move || load_descriptor_tree(&contents?, merge_domains)).await;
             if let Ok((_, warnings)) = &update {
                 let details = (!warnings.is_empty()).then(|| warnings.join("; "));
                 service.problems.set(Problem::IneffectiveKeys, details);
@@ -71,8 +72,11 @@ pub(crate) async fn watch(service: &Standalone, files: &FileSettings, updates: m
     }
 }
 
-fn load(files: &ConfigFiles, merge_domains: bool) -> Result<(Tree, Vec<String>), ConfigError> {
-    let (mut loader, mut warnings) = (Loader::new(merge_domains), files.warnings.clone());
+fn load_descriptor_tree(
+    files: &ConfigFiles,
+    merge_domains: bool,
+) -> Result<(DescriptorTree, Vec<String>), ConfigError> {
+    let (mut loader, mut warnings) = (DescriptorTreeLoader::new(merge_domains), files.warnings.clone());
     for (path, text) in &files.texts {
         warnings.extend(yaml::load(&mut loader, &path.display().to_string(), text)?);
     }
@@ -81,9 +85,9 @@ fn load(files: &ConfigFiles, merge_domains: bool) -> Result<(Tree, Vec<String>),
 
 impl DirSnapshot {
     fn take(files: &FileSettings) -> Self {
-        let inode = fs::symlink_metadata(&files.root).map(|metadata| metadata.ino());
+        let inode = fs::symlink_metadata(&files.runtime_root).map(|metadata| metadata.ino());
         Self {
-            root: fs::canonicalize(&files.root).ok().zip(inode.ok()),
+            root: fs::canonicalize(&files.runtime_root).ok().zip(inode.ok()),
             files: read_directory(files),
         }
     }
@@ -92,20 +96,20 @@ impl DirSnapshot {
 /// Reads every file once, however many symbolic links lead to it.
 fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
     let (mut contents, mut seen, mut bytes) = (ConfigFiles::default(), HashSet::new(), 0);
-    let mut pending = siblings(settings);
+    let mut pending = list_sibling_config_paths(settings);
     let requires_directory = pending.is_empty();
-    pending.push(settings.directory.clone());
+    pending.push(settings.config_directory.clone());
     while let Some(path) = pending.pop() {
         let mut visit = || {
             let metadata = fs::metadata(&path)?;
             let is_new = seen.insert((metadata.dev(), metadata.ino()));
             if is_new && metadata.is_dir() {
-                pending.extend(list(&path, settings.ignore_dotfiles)?);
+                pending.extend(list_directory(&path, settings.ignore_dotfiles)?);
             } else if is_new && metadata.is_file() {
                 let mut content = Vec::new();
                 let file = fs::File::open(&path)?;
                 bytes += file.take(BYTES_MAX as u64 + 1).read_to_end(&mut content)?;
-                contents.texts.insert(path.clone(), decode(content)?);
+                contents.texts.insert(path.clone(), decode_text(content)?);
             }
             if bytes > BYTES_MAX || seen.len() + pending.len() > DIR_ENTRIES_MAX {
                 let bound =
@@ -115,7 +119,7 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
             Ok(())
         };
         let Err(cause) = visit() else { continue };
-        let is_optional = !requires_directory || path != settings.directory;
+        let is_optional = !requires_directory || path != settings.config_directory;
         match cause.kind() {
             // envoyproxy/ratelimit skips it too. It is transient while a key is being removed from a ConfigMap.
             io::ErrorKind::NotFound if is_optional && path.is_symlink() => {
@@ -129,12 +133,12 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
             }
             _ => {
                 let origin = file_origin(&path.display().to_string());
-                return Err(error(&origin, format!("failed to read: {cause}")));
+                return Err(config_error(&origin, format!("failed to read: {cause}")));
             }
         }
     }
     if contents.texts.is_empty() {
-        let directory = settings.directory.display();
+        let directory = settings.config_directory.display();
         let warning = format!("{directory} has no files, so nothing is limited");
         contents.warnings.push(warning);
     }
@@ -142,12 +146,12 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
 }
 
 /// Lists the configuration files and directories next to the main directory, in reverse order.
-fn siblings(settings: &FileSettings) -> Vec<PathBuf> {
-    let Some((parent, prefix)) = &settings.sibling_prefix else {
+fn list_sibling_config_paths(settings: &FileSettings) -> Vec<PathBuf> {
+    let Some((parent, prefix)) = &settings.sibling_config_prefix else {
         return Vec::new();
     };
     // If the parent is unreadable, the main directory usually is too, and its error is reported.
-    let mut paths = list(parent, settings.ignore_dotfiles).unwrap_or_default();
+    let mut paths = list_directory(parent, settings.ignore_dotfiles).unwrap_or_default();
     paths.retain(|path| {
         path.file_name()
             .is_some_and(|name| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
@@ -156,7 +160,7 @@ fn siblings(settings: &FileSettings) -> Vec<PathBuf> {
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, as Go's YAML library does.
-fn decode(bytes: Vec<u8>) -> io::Result<String> {
+fn decode_text(bytes: Vec<u8>) -> io::Result<String> {
     let unit: fn([u8; 2]) -> u16 = match bytes.first_chunk::<2>() {
         Some([0xFF, 0xFE]) => u16::from_le_bytes,
         Some([0xFE, 0xFF]) => u16::from_be_bytes,
@@ -167,7 +171,7 @@ fn decode(bytes: Vec<u8>) -> io::Result<String> {
 }
 
 /// Lists a directory in reverse order. The `..data` and `..TIMESTAMP` entries of a ConfigMap are always skipped.
-fn list(directory: &Path, ignore_dotfiles: bool) -> io::Result<Vec<PathBuf>> {
+fn list_directory(directory: &Path, ignore_dotfiles: bool) -> io::Result<Vec<PathBuf>> {
     let hidden: &[u8] = if ignore_dotfiles { b"." } else { b".." };
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory)?.take(DIR_ENTRIES_MAX + 1) {
@@ -186,7 +190,7 @@ mod tests {
     use crate::standalone::environment::{ConfigSource, Environment};
 
     /// Creates `files` below `RUNTIME_ROOT/app`, and returns those that are read, and the warnings.
-    fn read(files: &str, watch_root: bool) -> Result<(String, usize), ConfigError> {
+    fn create_and_read_files(files: &str, watch_root: bool) -> Result<(String, usize), ConfigError> {
         let root = tempfile::tempdir().unwrap();
         for name in files.split(' ') {
             let path = root.path().join("app").join(name);
@@ -218,20 +222,29 @@ mod tests {
             (all, false, "config/a/b"),
             ("config.yaml", true, "config.yaml"),
         ] {
-            assert_eq!(read(files, watch_root), Ok((expected.to_owned(), 0)));
+            assert_eq!(
+                create_and_read_files(files, watch_root),
+                Ok((expected.to_owned(), 0))
+            );
         }
     }
 
     #[test]
     fn a_layout_without_configuration_files_is_reported() {
-        assert!(read("config.yaml", false).is_err() && read("other.yaml", true).is_err());
-        assert_eq!(read("config/..data other.yaml", true), Ok((String::new(), 1)));
+        assert!(
+            create_and_read_files("config.yaml", false).is_err()
+                && create_and_read_files("other.yaml", true).is_err()
+        );
+        assert_eq!(
+            create_and_read_files("config/..data other.yaml", true),
+            Ok((String::new(), 1))
+        );
     }
 
     #[test]
     fn a_dangling_link_is_reported() {
         assert_eq!(
-            read("config/a config/b.link", false),
+            create_and_read_files("config/a config/b.link", false),
             Ok(("config/a".to_owned(), 1))
         );
     }
@@ -243,7 +256,7 @@ mod tests {
             units().flat_map(u16::to_le_bytes).collect(),
             units().flat_map(u16::to_be_bytes).collect(),
         ] {
-            assert_eq!(super::decode(bytes).unwrap(), "domain: é");
+            assert_eq!(super::decode_text(bytes).unwrap(), "domain: é");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Validates the descriptors of a configuration file or xDS resource and adds them to a [`Tree`]. Pure.
+//! Validates the descriptors of a configuration file or xDS resource and adds them to a [`DescriptorTree`]. Pure.
 //!
 //! The checks are those of envoyproxy/ratelimit (`loadDescriptors` in src/config/config_impl.go).
 
@@ -9,9 +9,11 @@ use weir_config::{ConfigError, DomainConfig, Origin};
 use weir_core::{CountBy, Limit, Rule, WindowLimit};
 use weir_telemetry::log::truncated;
 
-use crate::descriptors::tree::{ConfiguredLimit, Descriptor, DuplicateError, LimitPolicy, NodeId, Tree};
+use crate::descriptors::tree::{
+    ConfiguredLimit, Descriptor, DescriptorTree, DuplicateDescriptorError, LimitPolicy, NodeId,
+};
 use crate::protocol::unit::Unit;
-use crate::validation::ENTRIES_MAX;
+use crate::validation::DESCRIPTOR_ENTRIES_MAX;
 
 /// The maximum number of descriptors in all domains: enough for three of the largest Envoy Gateway policies.
 const DESCRIPTORS_MAX: usize = 1 << 20;
@@ -35,24 +37,24 @@ pub(crate) struct RawLimit {
     pub(crate) policy: LimitPolicy,
 }
 
-/// Validates domains and collects them in a [`Tree`].
-pub(crate) struct Loader {
-    tree: Tree,
+/// Validates domains and collects them in a [`DescriptorTree`].
+pub(crate) struct DescriptorTreeLoader {
+    tree: DescriptorTree,
     merge_domains: bool,
     descriptor_count: usize,
 }
 
-impl Loader {
+impl DescriptorTreeLoader {
     pub(crate) fn new(merge_domains: bool) -> Self {
         Self {
-            tree: Tree::default(),
+            tree: DescriptorTree::default(),
             merge_domains,
             descriptor_count: 0,
         }
     }
 
     /// Adds the `descriptors` of `domain`, decoding each with `convert`.
-    pub(crate) fn add<C>(
+    pub(crate) fn add_domain<C>(
         &mut self,
         origin: &Origin,
         domain: &str,
@@ -60,20 +62,20 @@ impl Loader {
         mut convert: impl FnMut(C) -> Result<RawDescriptor<C>, String>,
     ) -> Result<(), ConfigError> {
         if domain.is_empty() {
-            return Err(error(origin, "missing `domain`"));
+            return Err(config_error(origin, "missing `domain`"));
         }
-        if self.tree.domain(domain).is_some() && !self.merge_domains {
+        if self.tree.find_domain(domain).is_some() && !self.merge_domains {
             let problem =
                 format!("duplicate domain `{domain}`; define it once, or set MERGE_DOMAIN_CONFIG=true");
-            return Err(error(origin, problem));
+            return Err(config_error(origin, problem));
         }
         let mut pending = vec![(self.tree.add_domain(domain), 1, descriptors)];
         while let Some((parent, depth, children)) = pending.pop() {
             for child in children {
                 let added = convert(child).and_then(|raw| self.add_descriptor(parent, depth, raw));
                 let (id, children) = added.map_err(|problem| ConfigError {
-                    key: rule_name(&self.tree.path(parent)),
-                    ..error(origin, problem)
+                    key: rule_name(&self.tree.path_from_root(parent)),
+                    ..config_error(origin, problem)
                 })?;
                 pending.push((id, depth + 1, children));
             }
@@ -81,7 +83,7 @@ impl Loader {
         Ok(())
     }
 
-    pub(crate) fn finish(self) -> Tree {
+    pub(crate) fn finish(self) -> DescriptorTree {
         self.tree
     }
 
@@ -93,8 +95,9 @@ impl Loader {
     ) -> Result<(NodeId, Vec<C>), String> {
         let (mut descriptor, limit) = (raw.descriptor, raw.limit);
         self.descriptor_count += 1;
-        if self.descriptor_count > DESCRIPTORS_MAX || depth > ENTRIES_MAX {
-            let problem = format!("more than {DESCRIPTORS_MAX} descriptors or {ENTRIES_MAX} levels");
+        if self.descriptor_count > DESCRIPTORS_MAX || depth > DESCRIPTOR_ENTRIES_MAX {
+            let problem =
+                format!("more than {DESCRIPTORS_MAX} descriptors or {DESCRIPTOR_ENTRIES_MAX} levels");
             return Err(problem);
         }
         if descriptor.key.is_empty() {
@@ -109,14 +112,14 @@ impl Loader {
         if descriptor.share_threshold && !entry.contains('*') {
             return Err(invalid("`share_threshold` requires a value with `*`"));
         }
-        let policy = limit.map(|limit| self.policy(parent, &descriptor, limit));
+        let policy = limit.map(|limit| self.build_limit_policy(parent, &descriptor, limit));
         descriptor.policy = policy.transpose().map_err(|problem| invalid(&problem))?;
-        let added = self.tree.add(parent, descriptor);
-        let id = added.map_err(|DuplicateError| invalid("defined twice"))?;
+        let added = self.tree.add_child(parent, descriptor);
+        let id = added.map_err(|DuplicateDescriptorError| invalid("defined twice"))?;
         Ok((id, raw.children))
     }
 
-    fn policy(
+    fn build_limit_policy(
         &mut self,
         parent: NodeId,
         descriptor: &Descriptor,
@@ -124,7 +127,7 @@ impl Loader {
     ) -> Result<LimitPolicy, String> {
         let (unit, policy) = (limit.unit, limit.policy);
         let is_invalid = |name: &String| name.is_empty() || *name == policy.name;
-        if policy.replaces.iter().any(is_invalid) {
+        if policy.replaced_limit_names.iter().any(is_invalid) {
             return Err("each entry of `replaces` must name another limit".to_owned());
         }
         let hits = Limit::try_new(limit.requests_per_unit.into());
@@ -139,7 +142,7 @@ impl Loader {
             }
             (false, Some(unit), None) => ConfiguredLimit::Zero(unit.period()),
             (false, Some(unit), Some(limit)) => {
-                let mut path = self.tree.path(parent);
+                let mut path = self.tree.path_from_root(parent);
                 path.push(descriptor);
                 let period = unit.period();
                 let mut rule = Rule::new(rule_name(&path), [WindowLimit { limit, period }]);
@@ -169,7 +172,7 @@ fn rule_name(path: &[&Descriptor]) -> String {
     name
 }
 
-pub(crate) fn error(origin: &Origin, problem: impl Into<String>) -> ConfigError {
+pub(crate) fn config_error(origin: &Origin, problem: impl Into<String>) -> ConfigError {
     ConfigError {
         origin: origin.clone(),
         key: String::new(),
@@ -179,7 +182,7 @@ pub(crate) fn error(origin: &Origin, problem: impl Into<String>) -> ConfigError 
 }
 
 /// A new configuration, or the reason why it was rejected.
-pub type ConfigUpdate = Result<Tree, ConfigError>;
+pub type ConfigUpdate = Result<DescriptorTree, ConfigError>;
 
 /// Returns the origin of an error that has no line in the file `name`.
 pub(super) fn file_origin(name: &str) -> Origin {

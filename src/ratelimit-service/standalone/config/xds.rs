@@ -15,7 +15,7 @@ use weir_config::{ConfigError, Origin};
 use weir_io::connector::Connector;
 use weir_telemetry::problem::ServiceProblem as Problem;
 
-use super::loader::{Loader, RawDescriptor, RawLimit, error};
+use super::loader::{DescriptorTreeLoader, RawDescriptor, RawLimit, config_error};
 use crate::descriptors::tree::{Descriptor, LimitPolicy};
 use crate::protocol::protobuf::{BytesCodec, Struct};
 use crate::protocol::unit::Unit;
@@ -24,7 +24,8 @@ use crate::standalone::environment::XdsSettings;
 use crate::standalone::state::{Standalone, run_blocking};
 use crate::standalone::{ConfigUpdate, grpc_client};
 
-const METHOD: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
+const ADS_METHOD_PATH: &str =
+    "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 const TYPE_URL: &str = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
 /// The maximum size of an xDS response. envoyproxy/ratelimit accepts 4 MiB by default.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
@@ -146,7 +147,7 @@ pub(crate) async fn watch(service: &Standalone, xds: &XdsSettings, updates: mpsc
         };
         // Servers end healthy streams at a maximum connection age.
         if backoff > BACKOFF.0 {
-            let details = match &xds.socket {
+            let details = match &xds.unix_socket_path {
                 Some(path) => format!("{}: {reason}", path.display()),
                 None => format!("{}: {reason}", xds.server),
             };
@@ -165,13 +166,13 @@ async fn subscribe(
     backoff: &mut Duration,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     let tls = match xds.tls.clone() {
-        Some(files) => Some(run_blocking(move || tls::client_config(&files)).await?),
+        Some(files) => Some(run_blocking(move || tls::load_client_config(&files)).await?),
         None => None,
     };
     let name = xds.tls.as_ref().and_then(|tls| tls.server_name.as_deref());
     let tls = tls.map(|config| (config, name.unwrap_or(&xds.server.host)));
     let connecting = async {
-        if let Some(path) = &xds.socket {
+        if let Some(path) = &xds.unix_socket_path {
             return grpc_client::handshake(tokio::net::UnixStream::connect(path).await?, &xds.server, tls)
                 .await;
         }
@@ -188,7 +189,7 @@ async fn subscribe(
     requests.send(Bytes::from(request.encode_to_vec())).await?;
     let mut call = tonic::Request::new(ReceiverStream::new(stream));
     *call.metadata_mut() = MetadataMap::from_headers(xds.headers.clone());
-    let path = PathAndQuery::from_static(METHOD);
+    let path = PathAndQuery::from_static(ADS_METHOD_PATH);
     let mut responses = client.streaming(call, path, BytesCodec).await?.into_inner();
 
     let mut rejected = None;
@@ -200,7 +201,7 @@ async fn subscribe(
         *backoff = BACKOFF.0;
         service.problems.set(Problem::XdsDisconnected, None);
         let merge_domains = service.environment.merge_domains;
-        let update = run_blocking(move || load(response.resources, merge_domains)).await;
+        let update = run_blocking(move || load_resources(response.resources, merge_domains)).await;
         let error = update.as_ref().err().map(ToString::to_string);
         let rejection = error.clone().map(|error| (response.version_info.clone(), error));
         if rejection.is_some() && rejection == rejected {
@@ -235,8 +236,8 @@ fn first_request(xds: &XdsSettings) -> DiscoveryRequest {
     }
 }
 
-fn load(resources: Vec<Any>, merge_domains: bool) -> ConfigUpdate {
-    let mut loader = Loader::new(merge_domains);
+fn load_resources(resources: Vec<Any>, merge_domains: bool) -> ConfigUpdate {
+    let mut loader = DescriptorTreeLoader::new(merge_domains);
     for Any { type_url, value } in resources {
         if type_url != TYPE_URL {
             return Err(resource_error(format!("unexpected type `{type_url}`")));
@@ -246,26 +247,26 @@ fn load(resources: Vec<Any>, merge_domains: bool) -> ConfigUpdate {
     Ok(loader.finish())
 }
 
-pub(crate) fn load_resource(loader: &mut Loader, resource: Bytes) -> Result<(), ConfigError> {
+pub(crate) fn load_resource(loader: &mut DescriptorTreeLoader, resource: Bytes) -> Result<(), ConfigError> {
     let config = RateLimitConfig::decode(resource).map_err(|cause| resource_error(cause.to_string()))?;
     let origin = Origin::Object(format!("xDS resource `{}`", config.name).into());
-    loader.add(&origin, &config.domain, config.descriptors, decode_descriptor)
+    loader.add_domain(&origin, &config.domain, config.descriptors, decode_descriptor)
 }
 
 fn resource_error(problem: String) -> ConfigError {
-    error(&Origin::Object("xDS resource".into()), problem)
+    config_error(&Origin::Object("xDS resource".into()), problem)
 }
 
 fn decode_descriptor(bytes: Bytes) -> Result<RawDescriptor<Bytes>, String> {
     let raw = RateLimitDescriptor::decode(bytes).map_err(|error| error.to_string())?;
-    let unit_name = |number| Unit::from_number(number).map_or("UNKNOWN", Unit::name);
+    let unit_name = |number| Unit::from_proto_number(number).map_or("UNKNOWN", Unit::name);
     let limit = raw.rate_limit.map(|limit| RawLimit {
         unit: unit_name(limit.unit).to_owned(),
         requests_per_unit: limit.requests_per_unit,
         unlimited: limit.unlimited,
         policy: LimitPolicy {
             name: limit.name,
-            replaces: limit.replaces.into_iter().map(|entry| entry.name).collect(),
+            replaced_limit_names: limit.replaces.into_iter().map(|entry| entry.name).collect(),
             shadow_mode: raw.shadow_mode,
             quota_mode: raw.quota_mode,
             detailed_metric: raw.detailed_metric,

@@ -7,13 +7,13 @@ use serde_saphyr::DuplicateKeyPolicy;
 use weir_config::ConfigError;
 use weir_config::yaml::{Bounds, Budget, serde_options};
 
-use super::loader::{Loader, RawDescriptor, RawLimit, error, file_origin};
+use super::loader::{DescriptorTreeLoader, RawDescriptor, RawLimit, config_error, file_origin};
 use crate::descriptors::tree::{Descriptor, LimitPolicy};
 
 /// The size limits of one YAML file, which may use the whole byte limit of the directory.
-const FILE_BOUNDS: Bounds = Bounds {
-    bytes: BYTES_MAX,
-    nodes: 4_000_000,
+const YAML_FILE_LIMITS: Bounds = Bounds {
+    bytes_max: BYTES_MAX,
+    nodes_max: 4_000_000,
 };
 
 const DOMAIN_KEYS: &[&str] = &["domain", "descriptors", "name"];
@@ -35,12 +35,12 @@ const LIMIT_KEYS: &[&str] = &["unit", "requests_per_unit", "unlimited", "name", 
 /// ones.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Section {
+struct ConfigMapping {
     domain: Option<String>,
-    descriptors: Option<Vec<Section>>,
+    descriptors: Option<Vec<ConfigMapping>>,
     key: Option<String>,
     value: Option<String>,
-    rate_limit: Option<Box<Section>>,
+    rate_limit: Option<Box<ConfigMapping>>,
     shadow_mode: Option<bool>,
     quota_mode: Option<bool>,
     detailed_metric: Option<bool>,
@@ -51,17 +51,21 @@ struct Section {
     requests_per_unit: Option<u32>,
     unlimited: Option<bool>,
     name: Option<String>,
-    replaces: Option<Vec<Section>>,
+    replaces: Option<Vec<ConfigMapping>>,
 }
 
 /// Adds the domain of one file, and returns warnings about the parts that have no effect.
-pub(crate) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<String>, ConfigError> {
+pub(crate) fn load(
+    loader: &mut DescriptorTreeLoader,
+    name: &str,
+    text: &str,
+) -> Result<Vec<String>, ConfigError> {
     let origin = file_origin(name);
     let mut warnings = Vec::new();
-    let documents: Vec<Section> = match parse_with(text, DuplicateKeyPolicy::Error) {
+    let documents: Vec<ConfigMapping> = match parse_with(text, DuplicateKeyPolicy::Error) {
         Ok(documents) => documents,
         Err(duplicate) => {
-            let documents = parse(text).map_err(|problem| error(&origin, problem))?;
+            let documents = parse(text).map_err(|problem| config_error(&origin, problem))?;
             let line = duplicate.lines().next().unwrap_or_default();
             let cause = line.split(", set DuplicateKeyPolicy").next().unwrap_or_default();
             warnings.push(format!("only the last value of a repeated key is used ({cause})"));
@@ -75,12 +79,12 @@ pub(crate) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<St
     warnings.extend(root.misplaced_keys(DOMAIN_KEYS, "at the top level"));
     let domain = root.domain.unwrap_or_default();
     let descriptors = root.descriptors.unwrap_or_default();
-    loader.add(&origin, &domain, descriptors, |section| {
+    loader.add_domain(&origin, &domain, descriptors, |section| {
         warnings.extend(section.misplaced_keys(DESCRIPTOR_KEYS, "in a descriptor"));
         if let Some(limit) = &section.rate_limit {
             warnings.extend(limit.misplaced_keys(LIMIT_KEYS, "in `rate_limit`"));
         }
-        Ok(section.into_raw())
+        Ok(section.into_raw_descriptor())
     })?;
     warnings.sort_unstable();
     warnings.dedup();
@@ -94,7 +98,7 @@ pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, String> {
 }
 
 fn parse_with<T: DeserializeOwned>(text: &str, duplicates: DuplicateKeyPolicy) -> Result<Vec<T>, String> {
-    let checked = Budget::new(FILE_BOUNDS).check(text);
+    let checked = Budget::new(YAML_FILE_LIMITS).check(text);
     checked.map_err(|(exceeded, line)| format!("{exceeded} at line {line}"))?;
     let mut options = serde_options();
     options.duplicate_keys = duplicates;
@@ -102,7 +106,7 @@ fn parse_with<T: DeserializeOwned>(text: &str, duplicates: DuplicateKeyPolicy) -
     serde_saphyr::from_str_multiple_with_options(text, options).map_err(|error| error.to_string())
 }
 
-impl Section {
+impl ConfigMapping {
     fn misplaced_keys(&self, valid: &[&str], location: &str) -> Vec<String> {
         let keys = [
             ("domain", self.domain.is_some()),
@@ -128,7 +132,7 @@ impl Section {
         warnings.collect()
     }
 
-    fn into_raw(self) -> RawDescriptor<Self> {
+    fn into_raw_descriptor(self) -> RawDescriptor<Self> {
         let name = |entry: Self| entry.name.unwrap_or_default();
         let limit = self.rate_limit.map(|limit| RawLimit {
             unit: limit.unit.unwrap_or_default(),
@@ -136,7 +140,7 @@ impl Section {
             unlimited: limit.unlimited.unwrap_or_default(),
             policy: LimitPolicy {
                 name: limit.name.unwrap_or_default(),
-                replaces: limit.replaces.into_iter().flatten().map(name).collect(),
+                replaced_limit_names: limit.replaces.into_iter().flatten().map(name).collect(),
                 shadow_mode: self.shadow_mode.unwrap_or_default(),
                 quota_mode: self.quota_mode.unwrap_or_default(),
                 detailed_metric: self.detailed_metric.unwrap_or_default(),

@@ -4,12 +4,12 @@ use proptest::test_runner::RngSeed;
 use super::*;
 use crate::{WINDOW_MILLIS_MAX, WindowLimit};
 
-fn at(text: &str) -> UnixMillis {
+fn parse_timestamp(text: &str) -> UnixMillis {
     let timestamp: Timestamp = text.parse().unwrap();
     UnixMillis(timestamp.as_millisecond().unsigned_abs())
 }
 
-fn period(text: &str) -> Period {
+fn parse_period(text: &str) -> Period {
     text.parse().unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
@@ -42,9 +42,9 @@ fn windows_start_at_local_midnight() {
         "month-from-29 2025-02-28T00:00Z 2025-03-29T00:00Z",
     ] {
         let words: Vec<_> = case.split(' ').collect();
-        let (start, end) = (at(words[1]), at(words[2]));
+        let (start, end) = (parse_timestamp(words[1]), parse_timestamp(words[2]));
         for instant in [start.0, start.0 + 1_800_000, end.0 - 1] {
-            let window = period(words[0]).window_at(UnixMillis(instant));
+            let window = parse_period(words[0]).window_at(UnixMillis(instant));
             assert_eq!(window, Window { start, end }, "{case}");
         }
     }
@@ -59,8 +59,8 @@ fn equivalent_spellings_share_counters() {
         ("1w", "7d"),
         ("mon-from-05@europe/berlin", "month-from-5@Europe/Berlin"),
     ] {
-        assert_eq!(period(text), period(canonical));
-        assert_eq!(period(text).to_string(), canonical);
+        assert_eq!(parse_period(text), parse_period(canonical));
+        assert_eq!(parse_period(text).to_string(), canonical);
     }
     let limit: WindowLimit = "1k per day@America/Argentina/Salta".parse().unwrap();
     assert_eq!(limit.to_string(), "1000/day@America/Argentina/Salta");
@@ -93,7 +93,7 @@ fn invalid_periods_are_explained() {
 fn every_zone_tiles_time_around_each_of_its_transitions() {
     let until: Timestamp = "2040-01-01T00:00Z".parse().unwrap();
     for zone in Zone::all() {
-        let [day, year] = ["day", "year"].map(|unit| period(&format!("{unit}@{}", zone.name())));
+        let [day, year] = ["day", "year"].map(|unit| parse_period(&format!("{unit}@{}", zone.name())));
         let transitions = zone.rules().following(Timestamp::UNIX_EPOCH);
         for jump in transitions
             .map(|jump| jump.timestamp())
@@ -101,13 +101,13 @@ fn every_zone_tiles_time_around_each_of_its_transitions() {
         {
             let jump = jump.as_millisecond().unsigned_abs();
             for (period, instant) in [(day, jump - 1), (day, jump), (year, jump)] {
-                assert_tiles(period, UnixMillis(instant));
+                assert_windows_contiguous(period, UnixMillis(instant));
             }
         }
     }
 }
 
-fn assert_tiles(period: Period, instant: UnixMillis) {
+fn assert_windows_contiguous(period: Period, instant: UnixMillis) {
     let window = period.window_at(instant);
     assert!(window.contains(instant), "{period} {instant:?}");
     assert!(
@@ -122,14 +122,14 @@ fn assert_tiles(period: Period, instant: UnixMillis) {
 
 #[test]
 fn the_fingerprint_follows_the_offsets_of_a_zone() {
-    let of = |text| period(text).zone_fingerprint();
+    let of = |text| parse_period(text).zone_fingerprint();
     assert_eq!(of("day@Europe/Berlin"), of("month@Europe/Paris"));
     assert_ne!(of("day@Europe/Berlin"), of("day@Africa/Lagos"));
     assert_ne!(of("day@Asia/Tokyo"), of("day@Africa/Lagos"));
     assert_eq!([of("week"), of("month")], [None, None]);
 }
 
-fn periods() -> impl Strategy<Value = Period> {
+fn arbitrary_period() -> impl Strategy<Value = Period> {
     let units = prop_oneof![
         proptest::sample::select(vec![(Unit::Day, 1), (Unit::Week, 1), (Unit::Year, 1)]),
         (Just(Unit::Month), 1i8..=31),
@@ -138,7 +138,7 @@ fn periods() -> impl Strategy<Value = Period> {
     (units, zones).prop_map(|((unit, first_day), zone)| {
         BillingPeriod {
             unit,
-            first_day,
+            start_day_of_month: first_day,
             zone,
         }
         .pack()
@@ -150,20 +150,20 @@ proptest! {
 
     #[test]
     fn windows_tile_time_without_gap_or_overlap(
-        period in periods(),
+        period in arbitrary_period(),
         now in prop_oneof![0u64..40_000_000_000, 0u64..4_000_000_000_000, 0u64..253_000_000_000_000],
     ) {
-        assert_tiles(period, UnixMillis(now));
+        assert_windows_contiguous(period, UnixMillis(now));
     }
 
     #[test]
-    fn a_period_round_trips_through_its_text(period in periods()) {
+    fn a_period_round_trips_through_its_text(period in arbitrary_period()) {
         prop_assert_eq!(period.to_string().parse(), Ok(period));
     }
 
     #[test]
     fn every_instant_has_a_window(
-        period in periods(),
+        period in arbitrary_period(),
         now in prop_oneof![0..u64::MAX, 253_399_000_000_000u64..253_403_000_000_000],
     ) {
         prop_assert!(period.window_at(UnixMillis(now)).contains(UnixMillis(now)));

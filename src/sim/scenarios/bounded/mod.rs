@@ -16,7 +16,7 @@ use weir_core::{Hits, KeyHash, Period, RowKey, SyncMode, UnixMillis};
 
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
-use crate::cluster::network::Link;
+use crate::cluster::network::LinkConfig;
 use crate::requests::request::{Request, WaitReport};
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
@@ -24,7 +24,7 @@ use crate::world::state::World;
 /// The time from the announcement of a mode switch until it takes effect.
 const MODE_SWITCH_DELAY: Duration = Duration::from_secs(5);
 /// The time within which membership detects all stops and restarts, and every node learns of every other.
-const DETECTION_TIME: Duration = Duration::from_millis(1_200);
+const FAILURE_DETECTION_TIME: Duration = Duration::from_millis(1_200);
 /// The longest time that the operator takes to remove all stopped nodes from the roster.
 const NODE_REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of windows within which every node must have a share again.
@@ -51,7 +51,7 @@ pub struct Arrival {
 
 /// The distribution of requests over nodes and time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Spread {
+pub enum RequestDistribution {
     /// Requests go to all nodes, at random times.
     Even,
     /// All requests go to one node.
@@ -76,7 +76,7 @@ pub struct BoundedSchedule {
     /// Whether there are more keys than a table can store.
     pub overflows: bool,
     /// The distribution of requests in the final overload phase.
-    pub spread: Spread,
+    pub spread: RequestDistribution,
     /// The cost of each request in the final overload phase.
     pub hits: u32,
 }
@@ -112,11 +112,15 @@ pub struct BoundedReport {
 /// The first invariant that did not hold, with the last lines of the trace if the world keeps one.
 pub fn run_bounded(schedule: &BoundedSchedule, seed: u64) -> Result<BoundedReport, (Violation, Vec<String>)> {
     let mut world = World::new(schedule.world.clone(), seed);
-    let outcome = drive(&mut world, schedule, seed);
+    let outcome = play_schedule(&mut world, schedule, seed);
     outcome.map_err(|violation| (violation, world.trace().map(str::to_owned).collect()))
 }
 
-fn drive(world: &mut World, schedule: &BoundedSchedule, seed: u64) -> Result<BoundedReport, Violation> {
+fn play_schedule(
+    world: &mut World,
+    schedule: &BoundedSchedule,
+    seed: u64,
+) -> Result<BoundedReport, Violation> {
     let mut faults = schedule.faults.iter().peekable();
     for arrival in &schedule.requests {
         while let Some((at, fault)) = faults.next_if(|(at, _)| *at <= arrival.at) {
@@ -131,7 +135,7 @@ fn drive(world: &mut World, schedule: &BoundedSchedule, seed: u64) -> Result<Bou
         world.inject(fault);
     }
     world.run_until(schedule.heals_at)?;
-    recover(world, schedule)?;
+    heal_and_check_shares(world, schedule)?;
     let rng = &mut SmallRng::seed_from_u64(seed);
     let (last, unjudged) = exhaust_limit(world, schedule, rng)?;
     let alive = world.serving();
@@ -174,22 +178,22 @@ fn send_request(world: &mut World, arrival: &Arrival, wait: Duration) -> Result<
     world.arrive(*node, request)
 }
 
-fn periods(world: &World) -> impl Iterator<Item = Period> {
+fn window_periods(world: &World) -> impl Iterator<Item = Period> {
     world.rule(0).windows.iter().map(|window| window.period)
 }
 
 /// Heals the network and removes stopped nodes from the roster. Checks that every node has a share within three windows.
-fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violation> {
+fn heal_and_check_shares(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violation> {
     world.heal();
     // Restart one at a time, or enough nodes without a known group might found a second one.
     for node in 0..world.nodes.len() {
-        if world.serving().len() < schedule.world.nodes && !world.nodes[node].alive {
+        if world.serving().len() < schedule.world.nodes && !world.nodes[node].is_alive {
             world.inject(&Fault::Restart { node });
             let noticed = world.now() + schedule.world.detection.1 + gossip_delay(schedule) * 2;
             world.run_until(noticed)?;
         }
     }
-    let noticed = world.now() + DETECTION_TIME + gossip_delay(schedule) * 3;
+    let noticed = world.now() + FAILURE_DETECTION_TIME + gossip_delay(schedule) * 3;
     world.run_until(noticed)?;
     if world.has_unbounded_node() {
         let mode = SyncMode::Bounded;
@@ -202,11 +206,14 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
         world.forget_stopped()?;
         world.run_until(world.now() + Duration::from_millis(500))?;
     }
-    let longest = periods(world).map(Period::nominal).max().unwrap_or_default();
-    let skew = roster_skew(schedule);
+    let longest = window_periods(world)
+        .map(Period::nominal)
+        .max()
+        .unwrap_or_default();
+    let skew = roster_clock_skew(schedule);
     world.run_until(world.now() + longest * WINDOWS_TO_HEAL + skew)?;
     // Check in the middle of a window, not at its start.
-    let shortest = periods(world).min_by_key(|period| period.nominal());
+    let shortest = window_periods(world).min_by_key(|period| period.nominal());
     if let Some(period) = shortest {
         let window = period.window_at(world.true_wall_time());
         let middle = window.end.since(world.true_wall_time()) + period.nominal() / 2;
@@ -220,7 +227,7 @@ fn gossip_delay(schedule: &BoundedSchedule) -> Duration {
     bounded.map_or(Duration::ZERO, |bounded| bounded.news_delay)
 }
 
-fn roster_skew(schedule: &BoundedSchedule) -> Duration {
+fn roster_clock_skew(schedule: &BoundedSchedule) -> Duration {
     let bounded = schedule.world.bounded.as_ref();
     bounded.map_or(Duration::ZERO, |bounded| bounded.roster.skew)
 }
@@ -233,14 +240,14 @@ fn exhaust_limit(
     rng: &mut SmallRng,
 ) -> Result<((u64, u64), bool), Violation> {
     world.reset_links();
-    let Some(period) = periods(world).min_by_key(|period| period.nominal()) else {
+    let Some(period) = window_periods(world).min_by_key(|period| period.nominal()) else {
         return Ok(((0, 0), true));
     };
     let limits = world.rule(0).windows.iter().map(|window| window.limit.hits());
     let limit = limits.min().unwrap_or(0);
 
     let window = period.window_at(period.window_at(world.true_wall_time()).end);
-    let skew = roster_skew(schedule);
+    let skew = roster_clock_skew(schedule);
     let begins = world.now() + window.start.since(world.true_wall_time()) + skew / 2;
     let margin = skew + WINDOW_END_MARGIN + schedule.wait;
     let span = period.nominal().saturating_sub(margin);
@@ -250,11 +257,11 @@ fn exhaust_limit(
     let mut arrivals: Vec<Arrival> = (0..count)
         .map(|_| Arrival {
             at: match schedule.spread {
-                Spread::Burst => begins + Duration::from_micros(rng.random_range(0..1_000)),
+                RequestDistribution::Burst => begins + Duration::from_micros(rng.random_range(0..1_000)),
                 _ => begins + span.mul_f64(rng.random()),
             },
             client,
-            choice: if schedule.spread == Spread::OneNode {
+            choice: if schedule.spread == RequestDistribution::OneNode {
                 node
             } else {
                 rng.random()
@@ -278,11 +285,11 @@ fn exhaust_limit(
     let spendable = limit / u64::from(hits) * u64::from(hits);
     let nodes = world.serving().len() as u64;
     let has_long_wait = schedule.wait >= Duration::from_millis(20);
-    let is_large = limit >= 100 * nodes && schedule.spread != Spread::Burst && hits == 1;
+    let is_large = limit >= 100 * nodes && schedule.spread != RequestDistribution::Burst && hits == 1;
     let nearly_all = spendable * 99 / 100;
     let needed = if has_long_wait { spendable } else { nearly_all };
     // A node that lacks tokens in one window gives away those of the other, so two nodes may swap tokens.
-    let may_swap = world.rule(0).windows.len() > 1 && schedule.spread == Spread::Burst;
+    let may_swap = world.rule(0).windows.len() > 1 && schedule.spread == RequestDistribution::Burst;
     let is_checked =
         !may_swap && !schedule.overflows && world.all_have_shares() && (has_long_wait || is_large);
     if is_checked && admitted < needed {
@@ -309,7 +316,7 @@ impl World {
         let mut states = serving.filter_map(|node| self.nodes[node].bounded.as_ref());
         states.any(|bounded| {
             let mut members = bounded.escrow.status().members.into_iter();
-            let is_stopped = |id| !self.nodes.iter().any(|node| node.alive && node.replica == id);
+            let is_stopped = |id| !self.nodes.iter().any(|node| node.is_alive && node.replica == id);
             members.any(|member| member.departed_until.is_none() && is_stopped(member.replica))
         })
     }
@@ -317,12 +324,12 @@ impl World {
     fn has_unbounded_node(&self) -> bool {
         let serving = self.serving().into_iter();
         let mut modes = serving.filter_map(|node| self.nodes[node].bounded.as_ref());
-        modes.any(|bounded| bounded.mode().mode != SyncMode::Bounded)
+        modes.any(|bounded| bounded.sync_mode().mode != SyncMode::Bounded)
     }
 
     /// Resets every link to the default: low delay and no loss.
     fn reset_links(&mut self) {
-        self.network.set_link(Link::default());
+        self.network.set_link(LinkConfig::default());
     }
 
     /// Whether every node has a share of every window in progress.
@@ -347,7 +354,7 @@ impl World {
                 {
                     continue;
                 }
-                let mode = |node: usize| (node, self.nodes[node].bounded.as_ref().map(|s| s.mode()));
+                let mode = |node: usize| (node, self.nodes[node].bounded.as_ref().map(|s| s.sync_mode()));
                 let modes: Vec<_> = self.serving().into_iter().map(mode).collect();
                 let members = &status.members;
                 let what = format!("n{node} has no share: {period:?}; {members:?}; modes {modes:?}");

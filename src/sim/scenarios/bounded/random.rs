@@ -8,12 +8,12 @@ use weir_core::bounded::RosterConfig;
 use weir_core::gossip::ReplicationConfig;
 use weir_core::{SyncMode, UnixMillis, WindowLimit};
 
-use super::{Arrival, BoundedSchedule, MODE_SWITCH_DELAY, Spread};
+use super::{Arrival, BoundedSchedule, MODE_SWITCH_DELAY, RequestDistribution};
 use crate::cluster::fault::Fault;
-use crate::cluster::network::Link;
-use crate::cluster::node::EPOCH;
+use crate::cluster::network::LinkConfig;
+use crate::cluster::node::DEFAULT_WALL_CLOCK_ORIGIN;
 use crate::scenarios::gossip::simulated_rule;
-use crate::world::config::{BoundedWorld, WorldConfig};
+use crate::world::config::{BoundedWorldConfig, WorldConfig};
 
 impl BoundedSchedule {
     /// Generates the schedule for `seed`.
@@ -32,7 +32,11 @@ impl BoundedSchedule {
             1 => Duration::from_millis(rng.random_range(1..=100)),
             _ => Duration::from_millis(20),
         };
-        let spread = [Spread::Even, Spread::OneNode, Spread::Burst][rng.random_range(0..3)];
+        let spread = [
+            RequestDistribution::Even,
+            RequestDistribution::OneNode,
+            RequestDistribution::Burst,
+        ][rng.random_range(0..3)];
         let mut schedule = Self {
             world: random_world(rng, (nodes, joins), windows),
             faults: random_faults(rng, (nodes, joins), heals_at),
@@ -40,7 +44,11 @@ impl BoundedSchedule {
             wait,
             heals_at,
             overflows: rng.random_bool(0.1),
-            spread: [Spread::Even, Spread::OneNode, Spread::Burst][rng.random_range(0..3)],
+            spread: [
+                RequestDistribution::Even,
+                RequestDistribution::OneNode,
+                RequestDistribution::Burst,
+            ][rng.random_range(0..3)],
             hits: if rng.random_bool(0.7) {
                 1
             } else {
@@ -64,14 +72,14 @@ impl BoundedSchedule {
     /// Returns a schedule for `nodes` nodes with exact clocks and no faults. Only the final phase has traffic: ten times the
     /// limit of `window`, in requests that cost `hits`.
     #[must_use]
-    pub fn quiet(nodes: usize, window: WindowLimit, spread: Spread, hits: u32) -> Self {
-        let bounded = BoundedWorld {
+    pub fn quiet(nodes: usize, window: WindowLimit, spread: RequestDistribution, hits: u32) -> Self {
+        let bounded = BoundedWorldConfig {
             roster: RosterConfig {
                 skew: Duration::from_millis(20),
                 min_roster: nodes / 2 + 1,
-                ..BoundedWorld::default().roster
+                ..BoundedWorldConfig::default().roster
             },
-            ..BoundedWorld::default()
+            ..BoundedWorldConfig::default()
         };
         Self {
             world: WorldConfig {
@@ -141,7 +149,7 @@ fn random_world(
         Duration::from_millis(u64::try_from(skew.as_millis()).unwrap_or(0)).max(Duration::from_millis(30));
     let lossy = rng.random_bool(0.6);
     let rule = simulated_rule(windows);
-    let bounded = BoundedWorld {
+    let bounded = BoundedWorldConfig {
         roster: RosterConfig {
             skew,
             min_roster: rng.random_range((nodes + joins) / 2 + 1..=nodes),
@@ -164,7 +172,7 @@ fn random_world(
             frame_bytes_max: if rng.random_bool(0.5) { 1_140 } else { 420 },
             ..ReplicationConfig::default()
         },
-        link: Link {
+        link: LinkConfig {
             delay: Duration::from_micros(rng.random_range(50..=20_000)),
             jitter: Duration::from_micros(rng.random_range(0..=20_000)),
             loss: if lossy { rng.random_range(0.0..0.3) } else { 0.0 },
@@ -172,7 +180,7 @@ fn random_world(
         },
         skew_ms: rng.random_range(0..=skew_ms),
         drift_ppm: 150,
-        starts_at: UnixMillis(EPOCH.0 + rng.random_range(0..10_000)),
+        starts_at: UnixMillis(DEFAULT_WALL_CLOCK_ORIGIN.0 + rng.random_range(0..10_000)),
         bounded: Some(bounded),
         detection: (Duration::from_millis(50), Duration::from_millis(800)),
         ..WorldConfig::quiet(nodes, vec![rule], SyncMode::Bounded)
@@ -231,7 +239,7 @@ fn random_requests(
     rng: &mut SmallRng,
     (heals_at, period): (Duration, Duration),
     clients: u64,
-    (spread, most_hits): (Spread, u32),
+    (spread, most_hits): (RequestDistribution, u32),
     wait: Duration,
 ) -> Vec<Arrival> {
     let count = rng.random_range(30..=500);
@@ -243,12 +251,12 @@ fn random_requests(
             let into = Duration::from_micros(u64::try_from(into).unwrap_or(0));
             Arrival {
                 at: match spread {
-                    Spread::Burst => at - into + into / 100,
+                    RequestDistribution::Burst => at - into + into / 100,
                     _ => at,
                 },
                 // Squaring favors low numbers, so a few clients send most requests.
                 client: (rng.random::<f64>().powi(2) * clients as f64) as u64,
-                choice: if spread == Spread::OneNode {
+                choice: if spread == RequestDistribution::OneNode {
                     node
                 } else {
                     rng.random()

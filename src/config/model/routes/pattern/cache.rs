@@ -24,19 +24,19 @@ type Registry = BTreeMap<Arc<str>, Weak<CompiledPattern>>;
 /// A regular expression that is anchored at both ends.
 pub(super) struct CompiledPattern {
     /// The source of the pattern, without the anchors.
-    pub(super) text: Arc<str>,
+    pub(super) source: Arc<str>,
     pub(super) regex: Regex,
     pub(super) is_large: bool,
 }
 
 impl CompiledPattern {
     pub(super) fn get_or_compile(text: &str) -> Result<Arc<Self>, PatternError> {
-        let known = registry().get(text).and_then(Weak::upgrade);
+        let known = lock_registry().get(text).and_then(Weak::upgrade);
         if let Some(known) = known {
             return Ok(known);
         }
         let compiled = Arc::new(Self::new(text)?);
-        registry().insert(Arc::clone(&compiled.text), Arc::downgrade(&compiled));
+        lock_registry().insert(Arc::clone(&compiled.source), Arc::downgrade(&compiled));
         Ok(compiled)
     }
 
@@ -63,7 +63,7 @@ impl CompiledPattern {
                 other => syntax_error(&other),
             })?;
         Ok(Self {
-            text: text.into(),
+            source: text.into(),
             regex,
             is_large,
         })
@@ -72,18 +72,18 @@ impl CompiledPattern {
 
 impl Drop for CompiledPattern {
     fn drop(&mut self) {
-        let mut registry = registry();
+        let mut registry = lock_registry();
         // Another thread may have compiled the same text in the meantime.
         if registry
-            .get(&self.text)
+            .get(&self.source)
             .is_some_and(|entry| entry.strong_count() == 0)
         {
-            registry.remove(&self.text);
+            registry.remove(&self.source);
         }
     }
 }
 
-fn registry() -> MutexGuard<'static, Registry> {
+fn lock_registry() -> MutexGuard<'static, Registry> {
     static REGISTRY: Mutex<Registry> = Mutex::new(BTreeMap::new());
     REGISTRY.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -50,7 +50,7 @@ impl Pattern {
     /// The pattern as it was written.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.compiled.text
+        &self.compiled.source
     }
 
     /// Returns whether the compiled form is several times that of a typical path pattern. A configuration allows fewer large
@@ -123,7 +123,7 @@ pub fn required_prefix(pattern: &str) -> String {
 }
 
 /// Like [`required_prefix`], but also for `(?i)PATTERN` and `(?:PATTERN).*`, the forms of Ingress paths. Returns the prefix, whether
-/// it ignores case, and `PATTERN`.
+/// it ignores case, and `REGEX`.
 #[doc(hidden)]
 #[must_use]
 pub fn literal_prefix(pattern: &str) -> (String, bool, &str) {
@@ -193,7 +193,7 @@ impl Replacement {
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
             parts.push(ReplacementPart::Literal(before.to_owned()));
-            let (part, tail) = parse_reference(after, pattern)?;
+            let (part, tail) = parse_group_reference(after, pattern)?;
             parts.push(part);
             rest = tail;
         }
@@ -240,7 +240,7 @@ impl Replacement {
 }
 
 /// Parses the reference after a `$`, and returns it with the remaining text.
-fn parse_reference<'t>(
+fn parse_group_reference<'t>(
     after: &'t str,
     pattern: &Pattern,
 ) -> Result<(ReplacementPart, &'t str), PatternError> {
@@ -276,13 +276,13 @@ mod tests {
 
     use super::*;
 
-    fn pattern(text: &str) -> Pattern {
+    fn compile_pattern(text: &str) -> Pattern {
         Pattern::try_new(text).unwrap()
     }
 
     #[test]
     fn a_pattern_matches_the_whole_text_or_nothing() {
-        let digits = pattern("/v[0-9]+|/beta");
+        let digits = compile_pattern("/v[0-9]+|/beta");
         for (text, matches) in [
             ("/v12", true),
             ("/beta", true),
@@ -293,9 +293,9 @@ mod tests {
             assert_eq!(digits.matches(text.as_bytes()), matches, "{text:?}");
         }
         // The shorter alternative does not hide the one that matches all.
-        assert!(pattern("a|ab").matches(b"ab"));
-        assert!(pattern("(?i)/API").matches(b"/api"));
-        assert!(pattern("(?m)^a$").matches(b"a") && !pattern("(?m)^a$").matches(b"a\nb"));
+        assert!(compile_pattern("a|ab").matches(b"ab"));
+        assert!(compile_pattern("(?i)/API").matches(b"/api"));
+        assert!(compile_pattern("(?m)^a$").matches(b"a") && !compile_pattern("(?m)^a$").matches(b"a\nb"));
     }
 
     #[test]
@@ -318,13 +318,13 @@ mod tests {
 
     #[test]
     fn equal_patterns_share_their_compiled_form_while_one_exists() {
-        let [one, other] = [(); 2].map(|()| pattern("(?i)(?:/shared(/|$)(.*)).*"));
+        let [one, other] = [(); 2].map(|()| compile_pattern("(?i)(?:/shared(/|$)(.*)).*"));
         assert!(Arc::ptr_eq(&one.compiled, &other.compiled));
         assert_eq!((&*one.literal_prefix, one.is_large()), ("/shared", false));
         let compiled = Arc::downgrade(&one.compiled);
         drop((one, other));
         assert!(compiled.upgrade().is_none());
-        assert!(pattern("/[a-z]{400}").is_large());
+        assert!(compile_pattern("/[a-z]{400}").is_large());
     }
 
     proptest! {
@@ -368,7 +368,7 @@ mod tests {
 
     #[test]
     fn a_replacement_refers_to_groups_that_exist() {
-        let users = pattern("/users/([0-9]+)(?P<rest>/.*)?");
+        let users = compile_pattern("/users/([0-9]+)(?P<rest>/.*)?");
         let expand = |text: &str, path: &str| {
             let replacement = Replacement::try_new(text, &users);
             replacement.map(|replacement| replacement.expand(&users, path))

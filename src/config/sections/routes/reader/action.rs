@@ -14,8 +14,8 @@ use crate::model::routes::route::{
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::routes::settings as keys;
 use crate::sections::routes::values::{
-    body, exact_path, header_value, path_prefix, pattern, redirect_host, redirect_status, scheme, status,
-    upstream_host,
+    exact_path_parser, parse_header_value, parse_redirect_host, parse_redirect_status, parse_regex,
+    parse_response_body, parse_scheme, parse_status, parse_upstream_host, path_prefix_parser,
 };
 use crate::text::scalars::{fail, parse_name};
 
@@ -36,15 +36,15 @@ const FORWARDING_KEYS: [&str; 10] = [
 const ACTION_KEYS: [&str; 4] = ["upstream", "upstreams", "redirect", "respond"];
 
 impl RouteReader<'_> {
-    pub(super) fn action(
+    pub(super) fn read_action(
         self,
         section: &mut Section<'_>,
         matches: &[RouteMatch],
         (all, llm): (&RouteDefaults, Option<&LlmConfig>),
         upstreams: &mut Vec<Spanned<String>>,
     ) -> Option<RouteAction> {
-        self.check_exclusive(section, &ACTION_KEYS, "a route");
-        let llm = llm.filter(|llm| !llm.models.is_empty());
+        self.check_mutually_exclusive_keys(section, &ACTION_KEYS, "a route");
+        let llm = llm.filter(|llm| !llm.upstreams_by_model.is_empty());
         if llm.is_none() && !ACTION_KEYS.iter().any(|action| section.has(action)) {
             let remedy = "set `upstream`, `upstreams`, `redirect` or `respond`";
             section.require("upstream", remedy);
@@ -52,14 +52,14 @@ impl RouteReader<'_> {
         // Read every action, whichever the route has, so that all their keys are marked as known.
         let upstream = section.value("upstream", parse_name);
         upstreams.extend(upstream.clone());
-        let mirrors = self.mirrors(section, upstreams);
+        let mirrors = self.read_mirrors(section, upstreams);
         let forward = Forward {
             mirrors,
-            ..self.forward(section, matches, all)
+            ..self.read_forward(section, matches, all)
         };
-        let parts = self.traffic_split(section, &forward, upstreams);
-        let redirect = self.redirect(section, matches);
-        let respond = self.fixed_response(section);
+        let parts = self.read_traffic_split(section, &forward, upstreams);
+        let redirect = self.read_redirect(section, matches);
+        let respond = self.read_fixed_response(section);
         if section.has("redirect") || section.has("respond") {
             for key in FORWARDING_KEYS.iter().filter(|key| section.has(key)) {
                 let problem = "only valid on routes that forward to an upstream";
@@ -89,15 +89,15 @@ impl RouteReader<'_> {
     }
 
     /// Reads the forwarding settings, except for the upstream name and the mirrors.
-    fn forward(self, section: &mut Section<'_>, matches: &[RouteMatch], all: &RouteDefaults) -> Forward {
-        let strip = section.optional_spanned(&keys::STRIP_PREFIX);
+    fn read_forward(self, section: &mut Section<'_>, matches: &[RouteMatch], all: &RouteDefaults) -> Forward {
+        let strip = section.read_optional_spanned(&keys::STRIP_PREFIX);
         let strip = strip.filter(|found| found.value);
-        let preserve = section.optional_spanned(&keys::PRESERVE_HOST);
-        let headers = self.header_changes(section, "request_headers");
+        let preserve = section.read_optional_spanned(&keys::PRESERVE_HOST);
+        let headers = self.read_header_changes(section, "request_headers");
         let query = self.query_changes(section, "request_query");
         let mut rewrite = section.section("rewrite");
-        let mut path = self.path_change(&mut rewrite, matches);
-        let host = rewrite.value("host", upstream_host);
+        let mut path = self.read_path_change(&mut rewrite, matches);
+        let host = rewrite.value("host", parse_upstream_host);
         if section.is_section("rewrite") && rewrite.keys().is_empty() {
             let remedy = "set `prefix`, `path`, `regex` or `host`";
             self.report.error(&rewrite.at, "empty rewrite", remedy);
@@ -111,7 +111,7 @@ impl RouteReader<'_> {
             self.require_prefix_match(&strip.at, matches);
             path = Some(PathChange::Prefix(String::new()));
         }
-        let forwarded_prefix = section.read(&keys::FORWARDED_PREFIX);
+        let forwarded_prefix = section.read(&keys::SEND_FORWARDED_PREFIX);
         if forwarded_prefix && !path.as_ref().is_some_and(PathChange::removes_prefix) {
             let remedy = "set `strip_prefix`, `rewrite.prefix`, or `rewrite.regex` with a group named `rest`";
             let problem = "`forwarded_prefix` is set, but the route removes no prefix";
@@ -136,19 +136,19 @@ impl RouteReader<'_> {
                 .unwrap_or_default(),
             own_headers: HeaderChanges::default(),
             query: query.or_else(|| all.request_query.clone()).unwrap_or_default(),
-            response_timeout: section.optional(&keys::RESPONSE_TIMEOUT),
-            total_timeout: section.optional(&keys::TOTAL_TIMEOUT),
+            response_timeout: section.read_optional(&keys::RESPONSE_TIMEOUT),
+            total_timeout: section.read_optional(&keys::TOTAL_TIMEOUT),
             mirrors: Vec::new(),
         }
     }
 
     /// Reads a path rewrite: `prefix`, `path`, or `regex` with `replacement`.
-    fn path_change(self, section: &mut Section<'_>, matches: &[RouteMatch]) -> Option<PathChange> {
+    fn read_path_change(self, section: &mut Section<'_>, matches: &[RouteMatch]) -> Option<PathChange> {
         let slashes = self.routing.escaped_slashes;
-        let prefix = section.value("prefix", path_prefix(slashes));
-        let full = section.value("path", exact_path(slashes));
-        let regex = section.value("regex", pattern);
-        self.check_exclusive(section, &["prefix", "path", "regex"], "a rewrite");
+        let prefix = section.value("prefix", path_prefix_parser(slashes));
+        let full = section.value("path", exact_path_parser(slashes));
+        let regex = section.value("regex", parse_regex);
+        self.check_mutually_exclusive_keys(section, &["prefix", "path", "regex"], "a rewrite");
         let replacement = self.replacement(section, regex.as_ref());
         if let Some(prefix) = prefix {
             self.require_prefix_match(&prefix.at, matches);
@@ -192,18 +192,18 @@ impl RouteReader<'_> {
         }
     }
 
-    fn redirect(self, section: &mut Section<'_>, matches: &[RouteMatch]) -> Option<Redirect> {
+    fn read_redirect(self, section: &mut Section<'_>, matches: &[RouteMatch]) -> Option<Redirect> {
         if !section.has("redirect") {
             section.allow_key("redirect");
             return None;
         }
         let mut section = section.section("redirect");
         let redirect = Redirect {
-            status: section.value_or("status", redirect_status, StatusCode::FOUND),
-            scheme: section.optional_value("scheme", scheme),
-            host: section.optional_value("host", redirect_host),
-            port: section.optional(&keys::REDIRECT_PORT),
-            path: self.path_change(&mut section, matches),
+            status: section.value_or("status", parse_redirect_status, StatusCode::FOUND),
+            scheme: section.optional_value("scheme", parse_scheme),
+            host: section.optional_value("host", parse_redirect_host),
+            port: section.read_optional(&keys::REDIRECT_PORT),
+            path: self.read_path_change(&mut section, matches),
         };
         if !section.keys().iter().any(|key| *key != "status") {
             let problem = "the redirect points to the original URL";
@@ -214,7 +214,7 @@ impl RouteReader<'_> {
         Some(redirect)
     }
 
-    fn fixed_response(self, section: &mut Section<'_>) -> Option<FixedResponse> {
+    fn read_fixed_response(self, section: &mut Section<'_>) -> Option<FixedResponse> {
         if !section.has("respond") {
             section.allow_key("respond");
             return None;
@@ -222,10 +222,10 @@ impl RouteReader<'_> {
         let mut section = section.section("respond");
         // The module `traffic` reads this key, because `FixedResponse` has no field for it.
         section.allow_key("quota");
-        let status = section.value_or("status", status, StatusCode::OK);
-        let body = section.value("body", body);
+        let status = section.value_or("status", parse_status, StatusCode::OK);
+        let body = section.value("body", parse_response_body);
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");
-        let content_type = section.value_or("content_type", header_value, plain);
+        let content_type = section.value_or("content_type", parse_header_value, plain);
         // RFC 9110 §15.3.5, §15.3.6, §15.4.5: these have no content.
         let forbids_body = matches!(status.as_u16(), 204 | 205 | 304);
         if let Some(body) = body

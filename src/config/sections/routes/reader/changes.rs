@@ -7,7 +7,8 @@ use crate::model::routes::changes::{Changes, HeaderChanges, QueryChanges, Respon
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::routes::policy_settings::MODIFY_ERROR_RESPONSES;
 use crate::sections::routes::values::{
-    header_template, header_value, mutable_header, mutable_request_header, parse_field_text, query_template,
+    parse_field_text, parse_header_template, parse_header_value, parse_mutable_header_name,
+    parse_mutable_request_header, parse_query_template,
 };
 use crate::text::scalars::BadValue;
 
@@ -16,13 +17,13 @@ type NamedValues<N, V> = (Spanned<N>, String, Vec<Spanned<V>>);
 
 impl RouteReader<'_> {
     /// Reads the request header changes under `key`. Returns `None` if the key is absent.
-    pub(super) fn header_changes(
+    pub(super) fn read_header_changes(
         self,
         section: &mut Section<'_>,
         key: &'static str,
     ) -> Option<HeaderChanges> {
         let mut changes = self.open_section(section, key)?;
-        let read = self.changes(&mut changes, mutable_request_header, header_template);
+        let read = self.read_field_changes(&mut changes, parse_mutable_request_header, parse_header_template);
         changes.finish();
         Some(read)
     }
@@ -30,16 +31,16 @@ impl RouteReader<'_> {
     /// Reads the query parameter changes under `key`. Returns `None` if the key is absent.
     pub(super) fn query_changes(self, section: &mut Section<'_>, key: &'static str) -> Option<QueryChanges> {
         let mut changes = self.open_section(section, key)?;
-        let read = self.changes(&mut changes, parse_field_text, query_template);
+        let read = self.read_field_changes(&mut changes, parse_field_text, parse_query_template);
         changes.finish();
         Some(read)
     }
 
     /// Reads the response header changes. Returns `None` if the key is absent.
-    pub(super) fn response_changes(self, section: &mut Section<'_>) -> Option<ResponseChanges> {
+    pub(super) fn read_response_changes(self, section: &mut Section<'_>) -> Option<ResponseChanges> {
         let mut changes = self.open_section(section, "response_headers")?;
         let always = changes.read(&MODIFY_ERROR_RESPONSES);
-        let headers = self.changes(&mut changes, mutable_header, header_value);
+        let headers = self.read_field_changes(&mut changes, parse_mutable_header_name, parse_header_value);
         changes.finish();
         Some(ResponseChanges { headers, always })
     }
@@ -53,16 +54,16 @@ impl RouteReader<'_> {
         Some(section.empty_section(key))
     }
 
-    fn changes<N: FieldName, V: Clone>(
+    fn read_field_changes<N: FieldName, V: Clone>(
         self,
         section: &mut Section<'_>,
         name: fn(&str) -> Result<N, BadValue>,
         value: fn(&str) -> Result<V, BadValue>,
     ) -> Changes<N, V> {
-        let remove = section.items("remove", name);
-        let mut named = |key| self.named_values(section, key, name, value);
+        let remove = section.read_spanned_list("remove", name);
+        let mut named = |key| self.read_named_values(section, key, name, value);
         let [replace, default, set, add] = ["replace", "default", "set", "add"].map(&mut named);
-        let rename = self.named_values(section, "rename", name, name);
+        let rename = self.read_named_values(section, "rename", name, name);
         let mut all: Vec<(&'static str, &Spanned<N>)> = Vec::new();
         for (kind, changes) in [
             ("replace", &replace),
@@ -74,7 +75,7 @@ impl RouteReader<'_> {
         }
         all.extend(rename.iter().map(|(found, ..)| ("rename", found)));
         all.extend(remove.iter().map(|found| ("remove", found)));
-        self.report_conflicts(&all);
+        self.report_conflicting_changes(&all);
         let mut remove: Vec<N> = remove.into_iter().map(|found| found.value).collect();
         remove.sort_by(|a, b| a.as_ref().cmp(b.as_ref()));
         let valued = [&replace, &default, &set, &add].into_iter().flatten();
@@ -93,7 +94,7 @@ impl RouteReader<'_> {
     }
 
     /// Reads the map of names to values under `key`, sorted by name. Only `add` allows several values per name.
-    fn named_values<N: FieldName, V>(
+    fn read_named_values<N: FieldName, V>(
         self,
         section: &mut Section<'_>,
         key: &'static str,
@@ -102,7 +103,7 @@ impl RouteReader<'_> {
     ) -> Vec<NamedValues<N, V>> {
         let mut fields = section.section(key);
         let mut changes = Vec::new();
-        for (name, written) in self.parse_names(&mut fields, name) {
+        for (name, written) in self.parse_field_names(&mut fields, name) {
             let at = fields.locate(written);
             fields.require_elements(written, "set a value, or remove the entry");
             let Some(values) = fields.values(written, value) else {
@@ -120,7 +121,7 @@ impl RouteReader<'_> {
     }
 
     /// Reports names that two operations modify, because the combined effect would be unclear.
-    fn report_conflicts<N: FieldName>(self, all: &[(&'static str, &Spanned<N>)]) {
+    fn report_conflicting_changes<N: FieldName>(self, all: &[(&'static str, &Spanned<N>)]) {
         let mut seen = HashMap::new();
         for (kind, found) in all {
             let Some((first_kind, first)) = seen.insert(&found.value, (*kind, &found.at)) else {

@@ -1,7 +1,7 @@
 //! Reads a route: its matches here, and the rest in the submodules.
 //!
 //! - `action`: forwarding, redirects and fixed responses.
-//! - `traffic_split`: weighted upstreams and mirrors.
+//! - `read_traffic_split`: weighted upstreams and mirrors.
 //! - `changes`: header and query modifications.
 //! - `policies`: CORS, restrictions and other policies.
 
@@ -17,8 +17,8 @@ use weir_auth::AuthConfig;
 
 use super::settings as keys;
 use super::values::{
-    escaped_slashes, exact_path, host_match, matched_header, method, parse_field_text, path_prefix, pattern,
-    scheme, value_pattern,
+    exact_path_parser, parse_escaped_slashes, parse_field_text, parse_host_match, parse_matched_header_name,
+    parse_method, parse_regex, parse_scheme, parse_value_regex, path_prefix_parser,
 };
 use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::model::routes::changes::{HeaderChanges, QueryChanges, ResponseChanges};
@@ -30,29 +30,29 @@ use crate::model::routes::route::{
 };
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::text::scalars::{BadValue, bool_to_on_off, boolean, fail, sanitize_for_message};
+use crate::text::scalars::{BadValue, bool_to_on_off, fail, parse_boolean, sanitize_for_message};
 use crate::tree::{Node, Value};
 
 /// The maximum number of matches per route, and of header or query conditions per match. Both are the limits of Gateway API.
 const MATCHES_MAX: usize = 64;
-const CONDITIONS_MAX: usize = 16;
+const MATCH_CONDITIONS_MAX: usize = 16;
 
 /// The mutually exclusive keys that match a path.
 const PATH_KEYS: [&str; 4] = ["path", "path_prefix", "path_starts_with", "path_regex"];
 /// The keys of the other conditions of a match.
-const CONDITION_KEYS: [&str; 5] = ["methods", "headers", "query", "scheme", "priority"];
+const MATCH_CONDITION_KEYS: [&str; 5] = ["methods", "headers", "query", "scheme", "priority"];
 
 /// Reads the section `routing`.
-pub(crate) fn routing(root: &mut Section<'_>) -> RoutingConfig {
+pub(crate) fn read_routing(root: &mut Section<'_>) -> RoutingConfig {
     let mut section = root.section("routing");
     let routing = RoutingConfig {
-        escaped_slashes: section.value_or("escaped_slashes", escaped_slashes, Default::default()),
+        escaped_slashes: section.value_or("escaped_slashes", parse_escaped_slashes, Default::default()),
     };
     section.finish();
     routing
 }
 
-/// The section `all_routes`: defaults that each route can override.
+/// The section `read_route_defaults`: defaults that each route can override.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RouteDefaults {
     pub(crate) auth: Option<AuthConfig>,
@@ -62,8 +62,8 @@ pub(crate) struct RouteDefaults {
     pub(crate) response_headers: Option<ResponseChanges>,
 }
 
-/// Reads the section `all_routes`.
-pub(crate) fn all_routes(
+/// Reads the section `read_route_defaults`.
+pub(crate) fn read_route_defaults(
     root: &mut Section<'_>,
     names: &mut NameRegistry,
     routing: RoutingConfig,
@@ -73,18 +73,18 @@ pub(crate) fn all_routes(
     root.reject_null(&["all_routes"]);
     let mut section = root.section("all_routes");
     let all = RouteDefaults {
-        auth: crate::sections::consumers::auth::auth(&mut section, names, report).flatten(),
-        policies: reader.policies(&mut section, &RoutePolicies::default(), &mut names.upstream_refs),
-        request_headers: reader.header_changes(&mut section, "request_headers"),
+        auth: crate::sections::consumers::auth::read_auth(&mut section, names, report).flatten(),
+        policies: reader.read_policies(&mut section, &RoutePolicies::default(), &mut names.upstream_refs),
+        request_headers: reader.read_header_changes(&mut section, "request_headers"),
         request_query: reader.query_changes(&mut section, "request_query"),
-        response_headers: reader.response_changes(&mut section),
+        response_headers: reader.read_response_changes(&mut section),
     };
     section.finish();
     all
 }
 
 /// Reads one route, whose `name` is already parsed. Adds its upstream references to `upstreams`.
-pub(crate) fn read(
+pub(crate) fn read_route(
     mut section: Section<'_>,
     name: Option<String>,
     (routing, all): (RoutingConfig, &RouteDefaults),
@@ -94,14 +94,14 @@ pub(crate) fn read(
 ) -> Option<RouteConfig> {
     let reader = RouteReader { routing, report };
     section.reject_null(&["hosts"]);
-    let hosts = section.values("hosts", host_match);
-    let matches = reader.matches(&mut section);
-    let action = reader.action(&mut section, &matches, (all, llm), upstreams);
-    let response_headers = reader.response_changes(&mut section);
+    let hosts = section.values("hosts", parse_host_match);
+    let matches = reader.read_matches(&mut section);
+    let action = reader.read_action(&mut section, &matches, (all, llm), upstreams);
+    let response_headers = reader.read_response_changes(&mut section);
     let response_headers = response_headers.or_else(|| all.response_headers.clone());
     let terms = RoutePolicies {
         tls_passthrough: section.read(&keys::TLS_PASSTHROUGH),
-        ..reader.policies(&mut section, &all.policies, upstreams)
+        ..reader.read_policies(&mut section, &all.policies, upstreams)
     };
     section.finish();
     let hosts = hosts.map_or_else(Vec::new, Spanned::into_values);
@@ -129,7 +129,7 @@ trait FieldName: AsRef<str> + Clone + Eq + Hash {}
 
 impl<N: AsRef<str> + Clone + Eq + Hash> FieldName for N {}
 
-/// Parses the value in `KEY: off`, which disables a default of `all_routes` for one route.
+/// Parses the value in `KEY: off`, which disables a default of `read_route_defaults` for one route.
 fn parse_off(text: &str) -> Result<(), BadValue> {
     match bool_to_on_off(text) {
         "off" => Ok(()),
@@ -143,10 +143,10 @@ fn parse_off(text: &str) -> Result<(), BadValue> {
 
 impl RouteReader<'_> {
     /// Reads the list `matches`, or else a single match from the keys of the route itself.
-    fn matches(self, section: &mut Section<'_>) -> Vec<RouteMatch> {
-        let mut own_keys = PATH_KEYS.iter().chain(&CONDITION_KEYS);
+    fn read_matches(self, section: &mut Section<'_>) -> Vec<RouteMatch> {
+        let mut own_keys = PATH_KEYS.iter().chain(&MATCH_CONDITION_KEYS);
         let has_own = own_keys.any(|key| section.has(key));
-        let own = self.route_match(section);
+        let own = self.read_route_match(section);
         let listed = section.sections("matches");
         if !section.has("matches") {
             return vec![own];
@@ -167,34 +167,36 @@ impl RouteReader<'_> {
             }
         }
         let read = |mut section: Section<'_>| {
-            let found = self.route_match(&mut section);
+            let found = self.read_route_match(&mut section);
             section.finish();
             found
         };
         listed.into_iter().take(MATCHES_MAX).map(read).collect()
     }
 
-    fn route_match(self, section: &mut Section<'_>) -> RouteMatch {
+    fn read_route_match(self, section: &mut Section<'_>) -> RouteMatch {
         section.reject_null(&["methods", "headers", "query"]);
         let slashes = self.routing.escaped_slashes;
-        let exact = section.value("path", exact_path(slashes));
-        let prefix = section.value("path_prefix", path_prefix(slashes));
-        let start = section.value("path_starts_with", exact_path(slashes));
-        let regex = section.value("path_regex", pattern);
-        self.check_exclusive(section, &PATH_KEYS, "a match");
-        let methods = section.values("methods", method);
+        let exact = section.value("path", exact_path_parser(slashes));
+        let prefix = section.value("path_prefix", path_prefix_parser(slashes));
+        let start = section.value("path_starts_with", exact_path_parser(slashes));
+        let regex = section.value("path_regex", parse_regex);
+        self.check_mutually_exclusive_keys(section, &PATH_KEYS, "a match");
+        let methods = section.values("methods", parse_method);
         let exact = exact.map(|found| PathMatch::Exact(found.value));
         let prefix = prefix.map(|found| PathMatch::Prefix(found.value));
         let start = start.map(|found| PathMatch::Start(found.value));
         let regex = regex.map(|found| PathMatch::Regex(found.value));
-        let headers = self.conditions(section, "headers", matched_header).into_iter();
+        let headers = self
+            .conditions(section, "headers", parse_matched_header_name)
+            .into_iter();
         let query = self.conditions(section, "query", parse_field_text).into_iter();
         RouteMatch {
             path: exact.or(prefix).or(start).or(regex).unwrap_or_default(),
             methods: methods.map_or_else(Vec::new, Spanned::into_values),
             headers: headers.map(|(name, value)| HeaderMatch { name, value }).collect(),
             query: query.map(|(name, value)| QueryMatch { name, value }).collect(),
-            scheme: section.optional_value("scheme", scheme),
+            scheme: section.optional_value("scheme", parse_scheme),
             priority: section.read(&keys::PRIORITY),
         }
     }
@@ -208,19 +210,19 @@ impl RouteReader<'_> {
     ) -> Vec<(N, ValueMatch)> {
         let mut fields = section.section(key);
         let mut conditions = Vec::new();
-        for (name, key) in self.parse_names(&mut fields, &read_name) {
-            let value = self.value_match(&mut fields, key);
+        for (name, key) in self.parse_field_names(&mut fields, &read_name) {
+            let value = self.read_value_match(&mut fields, key);
             conditions.extend(value.map(|value| (name, value)));
         }
         let count = conditions.len();
-        check_count(self.report, &fields.at, count, CONDITIONS_MAX, "conditions");
+        check_count(self.report, &fields.at, count, MATCH_CONDITIONS_MAX, "conditions");
         fields.finish();
         conditions.sort_by(|(a, _), (b, _)| a.as_ref().cmp(b.as_ref()));
         conditions
     }
 
     /// Parses the keys of `fields` as names, and returns each name with its key. Reports invalid and duplicate names.
-    fn parse_names<'a, N: AsRef<str>>(
+    fn parse_field_names<'a, N: AsRef<str>>(
         self,
         fields: &mut Section<'a>,
         read: impl Fn(&str) -> Result<N, BadValue>,
@@ -239,21 +241,21 @@ impl RouteReader<'_> {
     }
 
     /// Reads the condition under `key`: a string for an exact match, or a section with `exact`, `regex` or `present`.
-    fn value_match<'a>(self, fields: &mut Section<'a>, key: &'a str) -> Option<ValueMatch> {
+    fn read_value_match<'a>(self, fields: &mut Section<'a>, key: &'a str) -> Option<ValueMatch> {
         if !fields.is_section(key) {
             let text = fields.value(key, parse_field_text)?;
             return Some(ValueMatch::Exact(text.value));
         }
-        let present = |text: &str| match boolean(text)? {
+        let present = |text: &str| match parse_boolean(text)? {
             true => Ok(()),
             false => fail("`present: false` is not supported", "use `present: true`"),
         };
         let mut section = fields.section(key);
         let exact = section.value("exact", parse_field_text);
-        let regex = section.value("regex", value_pattern);
+        let regex = section.value("regex", parse_value_regex);
         let present = section.value("present", present);
         let kinds = ["exact", "regex", "present"];
-        self.check_exclusive(&section, &kinds, "a condition");
+        self.check_mutually_exclusive_keys(&section, &kinds, "a condition");
         if !kinds.iter().any(|kind| section.has(kind)) {
             let remedy = "set a value, `present: true` or `regex: …`";
             self.report.error(&section.at, "empty match condition", remedy);
@@ -264,7 +266,7 @@ impl RouteReader<'_> {
         exact.or(regex).or(present.map(|_| ValueMatch::Present))
     }
 
-    fn check_exclusive(self, section: &Section<'_>, keys: &[&str], subject: &str) {
+    fn check_mutually_exclusive_keys(self, section: &Section<'_>, keys: &[&str], subject: &str) {
         let mut present = keys.iter().filter(|key| section.has(key));
         if let (Some(first), Some(second)) = (present.next(), present.next()) {
             let problem = format!("{subject} cannot have both `{first}` and `{second}`");
@@ -282,7 +284,7 @@ pub(crate) fn check_count(report: &ErrorCollector, at: &Location, count: usize, 
 }
 
 impl RouteConfig {
-    /// Creates the route `default`, which forwards every request to `upstream` with the settings of `all_routes`.
+    /// Creates the route `default`, which forwards every request to `upstream` with the settings of `read_route_defaults`.
     pub(crate) fn catch_all(upstream: &str, all: &RouteDefaults) -> Self {
         Self {
             name: "default".to_owned(),

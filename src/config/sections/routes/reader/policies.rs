@@ -13,9 +13,10 @@ use crate::model::routes::user_agents::{AgentPattern, UserAgents};
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::routes::policy_settings as keys;
 use crate::sections::routes::values::{
-    error_status, header_name, method, mutable_header, origin, pattern, single_line_message,
+    parse_cors_origin, parse_error_status, parse_header_name, parse_method, parse_mutable_header_name,
+    parse_regex, parse_single_line_message,
 };
-use crate::sections::syntax::network;
+use crate::sections::syntax::parse_network;
 use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 /// The methods that CORS allows by default: every method that Weir forwards.
@@ -31,7 +32,7 @@ const DEFAULT_CORS_METHODS: [Method; 7] = [
 
 impl RouteReader<'_> {
     /// Reads the policies in `section`, and takes absent ones from `defaults`.
-    pub(super) fn policies(
+    pub(super) fn read_policies(
         self,
         section: &mut Section<'_>,
         defaults: &RoutePolicies,
@@ -44,13 +45,13 @@ impl RouteReader<'_> {
         let cookie = self.read_unless_off(section, "session_cookie", |_, section| {
             SessionCookie::read(section)
         });
-        let cors = self.read_unless_off(section, "cors", Self::cors);
+        let cors = self.read_unless_off(section, "cors", Self::read_cors);
         let restriction = self.read_unless_off(section, "ip_restriction", |reader, section| {
-            reader.ip_restriction(section, defaults.ip_restriction.as_ref())
+            reader.read_ip_restriction(section, defaults.ip_restriction.as_ref())
         });
-        let correlation_id = self.read_unless_off(section, "correlation_id", Self::correlation_id);
-        let user_agents = self.read_unless_off(section, "user_agents", Self::user_agents);
-        let bytes_max = section.optional_spanned(&keys::BODY_BYTES_MAX);
+        let correlation_id = self.read_unless_off(section, "correlation_id", Self::read_correlation_id);
+        let user_agents = self.read_unless_off(section, "user_agents", Self::read_user_agent_filter);
+        let bytes_max = section.read_optional_spanned(&keys::BODY_BYTES_MAX);
         RoutePolicies {
             cors: cors.unwrap_or_else(|| defaults.cors.clone()),
             ip_restriction: restriction.unwrap_or_else(|| defaults.ip_restriction.clone()),
@@ -80,12 +81,14 @@ impl RouteReader<'_> {
         Some(found)
     }
 
-    fn cors(self, section: &mut Section<'_>) -> Option<CorsConfig> {
-        let origins = self.origins(section);
-        let methods = section.values("methods", method).map(Spanned::into_values);
-        let headers = section.values("headers", header_name).map(Spanned::into_values);
-        let exposed = section.list_of("exposed_headers", header_name);
-        let credentials = section.optional_spanned(&keys::CORS_CREDENTIALS);
+    fn read_cors(self, section: &mut Section<'_>) -> Option<CorsConfig> {
+        let origins = self.read_cors_origins(section);
+        let methods = section.values("methods", parse_method).map(Spanned::into_values);
+        let headers = section
+            .values("headers", parse_header_name)
+            .map(Spanned::into_values);
+        let exposed = section.list_of("exposed_headers", parse_header_name);
+        let credentials = section.read_optional_spanned(&keys::CORS_ALLOW_CREDENTIALS);
         if let Some(credentials) = credentials.as_ref().filter(|found| found.value)
             && origins == Origins::Any
         {
@@ -99,15 +102,15 @@ impl RouteReader<'_> {
             headers,
             exposed_headers: exposed,
             credentials: credentials.is_some_and(|found| found.value),
-            max_age: section.optional(&keys::CORS_MAX_AGE),
+            max_age: section.read_optional(&keys::CORS_MAX_AGE),
             private_network: section.read(&keys::CORS_PRIVATE_NETWORK),
             preflight_continue: section.read(&keys::PREFLIGHT_CONTINUE),
         })
     }
 
     /// Reads the allowed CORS origins, which default to `*`.
-    fn origins(self, section: &mut Section<'_>) -> Origins {
-        let Some(elements) = section.values_or_sections("origins", origin) else {
+    fn read_cors_origins(self, section: &mut Section<'_>) -> Origins {
+        let Some(elements) = section.values_or_sections("origins", parse_cors_origin) else {
             return Origins::Any;
         };
         let mut allowed = Vec::new();
@@ -119,7 +122,7 @@ impl RouteReader<'_> {
                 }) => allowed.push(OriginMatch::Exact(origin)),
                 ListItem::Section(mut section) => {
                     section.require("regex", "use an origin or `regex: …`");
-                    let pattern = section.value("regex", pattern);
+                    let pattern = section.value("regex", parse_regex);
                     allowed.extend(pattern.map(|found| OriginMatch::Regex(found.value)));
                     section.finish();
                 }
@@ -128,9 +131,9 @@ impl RouteReader<'_> {
         Origins::These(allowed)
     }
 
-    /// Reads an IP restriction, or returns `None` for an empty denylist. `inherited` is the restriction of `all_routes`, which
+    /// Reads an IP restriction, or returns `None` for an empty denylist. `inherited` is the restriction of `read_route_defaults`, which
     /// this one replaces.
-    fn ip_restriction(
+    fn read_ip_restriction(
         self,
         section: &mut Section<'_>,
         inherited: Option<&IpRestriction>,
@@ -151,8 +154,8 @@ impl RouteReader<'_> {
                 "add a CIDR range, or set `ip_restriction: off` to lift the restriction of `all_routes`";
             section.reject_empty("deny", remedy);
         }
-        let allow = section.list_of("allow", network);
-        let deny = section.list_of("deny", network);
+        let allow = section.list_of("allow", parse_network);
+        let deny = section.list_of("deny", parse_network);
         if !section.has("allow") && !section.has("deny") {
             let remedy = "add CIDR ranges to `allow` or `deny`";
             self.report
@@ -162,22 +165,22 @@ impl RouteReader<'_> {
         restricts.then_some(IpRestriction {
             allow,
             deny,
-            status: section.value_or("status", error_status, StatusCode::FORBIDDEN),
+            status: section.value_or("status", parse_error_status, StatusCode::FORBIDDEN),
             message: section.value_or(
                 "message",
-                single_line_message,
+                parse_single_line_message,
                 "Your IP address is not allowed".to_owned(),
             ),
         })
     }
 
-    fn user_agents(self, section: &mut Section<'_>) -> Option<UserAgents> {
+    fn read_user_agent_filter(self, section: &mut Section<'_>) -> Option<UserAgents> {
         let allowed = |text: &str| match text {
             "" => fail("an empty pattern would allow every user agent", "remove it"),
-            text => user_agent_pattern(text),
+            text => parse_user_agent_pattern(text),
         };
         let allow = section.list_of("allow", allowed);
-        let deny = section.list_of("deny", user_agent_pattern);
+        let deny = section.list_of("deny", parse_user_agent_pattern);
         let deny_robots = section.read(&keys::DENY_ROBOTS);
         if deny.is_empty() && !deny_robots {
             let remedy = "add patterns to `deny`, or set `deny_robots: true`";
@@ -191,17 +194,17 @@ impl RouteReader<'_> {
         })
     }
 
-    fn correlation_id(self, section: &mut Section<'_>) -> Option<CorrelationId> {
+    fn read_correlation_id(self, section: &mut Section<'_>) -> Option<CorrelationId> {
         let name = HeaderName::from_static("x-correlation-id");
         Some(CorrelationId {
-            header: section.value_or("header", mutable_header, name),
-            generator: section.value_or("generator", generator, IdGenerator::default()),
+            header: section.value_or("header", parse_mutable_header_name, name),
+            generator: section.value_or("generator", parse_id_generator, IdGenerator::default()),
             echo: section.read(&keys::ECHO_CORRELATION_ID),
         })
     }
 }
 
-fn user_agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
+fn parse_user_agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
     AgentPattern::try_new(text).or_else(|error| {
         let shown = sanitize_for_message(text);
         let problem = format!("invalid regular expression `{shown}`: {error}");
@@ -209,7 +212,7 @@ fn user_agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
     })
 }
 
-fn generator(text: &str) -> Result<IdGenerator, BadValue> {
+fn parse_id_generator(text: &str) -> Result<IdGenerator, BadValue> {
     let known = [IdGenerator::Uuid, IdGenerator::Counter];
     let found = known.into_iter().find(|generator| generator.name() == text);
     let name = sanitize_for_message(text);

@@ -4,7 +4,7 @@ use super::{RouteReader, check_count};
 use crate::model::routes::route::{Forward, Mirror, RouteAction, SplitAction, WeightedAction};
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::routes::settings as keys;
-use crate::sections::routes::values::error_status;
+use crate::sections::routes::values::parse_error_status;
 use crate::text::scalars::parse_name;
 
 /// The maximum number of upstreams in a traffic split, four times the limit of Gateway API. Each request scans all of them.
@@ -15,7 +15,7 @@ const MIRRORS_MAX: usize = 16;
 impl RouteReader<'_> {
     /// Reads the traffic split under the key `upstreams`, if present. Each entry uses the settings in `forward`, and its name
     /// is added to `upstreams`.
-    pub(super) fn traffic_split(
+    pub(super) fn read_traffic_split(
         self,
         section: &mut Section<'_>,
         forward: &Forward,
@@ -26,7 +26,7 @@ impl RouteReader<'_> {
         check_count(self.report, &at, elements.len(), SPLIT_UPSTREAMS_MAX, "upstreams");
         let elements = elements.into_iter().take(SPLIT_UPSTREAMS_MAX);
         let mut parts: Vec<_> = elements
-            .filter_map(|element| self.split_entry(element, forward, upstreams))
+            .filter_map(|element| self.read_split_entry(element, forward, upstreams))
             .collect();
         Some(match parts.pop() {
             // A single upstream receives all traffic, so no split is needed.
@@ -41,7 +41,7 @@ impl RouteReader<'_> {
         })
     }
 
-    fn split_entry(
+    fn read_split_entry(
         self,
         element: ListItem<'_, String>,
         forward: &Forward,
@@ -61,9 +61,9 @@ impl RouteReader<'_> {
         };
         let name = section.value("name", parse_name);
         let weight = section.read(&keys::SPLIT_WEIGHT);
-        let status = section.value("status", error_status);
-        let headers = self.header_changes(&mut section, "request_headers");
-        self.check_exclusive(&section, &["name", "status"], "an `upstreams` entry");
+        let status = section.value("status", parse_error_status);
+        let headers = self.read_header_changes(&mut section, "request_headers");
+        self.check_mutually_exclusive_keys(&section, &["name", "status"], "an `upstreams` entry");
         if !section.has("status") {
             section.require("name", "set it to the name of an upstream, or set `status`");
         } else if section.has("request_headers") {
@@ -84,7 +84,7 @@ impl RouteReader<'_> {
     }
 
     /// Reads the upstreams that receive copies of requests, and adds their names to `upstreams`.
-    pub(super) fn mirrors(
+    pub(super) fn read_mirrors(
         self,
         section: &mut Section<'_>,
         upstreams: &mut Vec<Spanned<String>>,

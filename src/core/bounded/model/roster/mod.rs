@@ -28,22 +28,22 @@ const SAFETY_PROPERTY: &str = "shares never exceed the limit";
 #[derive(Clone, Debug)]
 struct Scenario {
     /// The node of each replica. A repeated node is a restart of its earlier replica.
-    nodes: Vec<char>,
+    replica_node_names: Vec<char>,
     /// The number of replicas that start as active members.
-    initial_members: usize,
-    clock_skew: u64,
-    window: u64,
+    initial_member_count: usize,
+    clock_skew_ticks: u64,
+    window_ticks: u64,
     ticks_max: u64,
     min_roster: usize,
     departures_max: usize,
     crashes_max: usize,
-    removals_max: usize,
+    forced_removals_max: usize,
     /// Shares may be taken at any time within a window, not only at its start.
-    allows_late_shares: bool,
+    allows_mid_window_shares: bool,
     /// A node may restart while its previous process still runs, and the restart does not retire that process.
-    has_zombies: bool,
+    allows_overlapping_incarnations: bool,
     /// New replicas may start without knowing any peer.
-    boots_isolated: bool,
+    allows_boot_without_peers: bool,
     /// Only the newest record of each replica may still arrive.
     delivers_newest_only: bool,
     /// The number of replicas that must share one window in at least one reachable state.
@@ -54,18 +54,18 @@ struct Scenario {
 impl Default for Scenario {
     fn default() -> Self {
         Self {
-            nodes: vec!['a', 'b'],
-            initial_members: 2,
-            clock_skew: 1,
-            window: 2,
+            replica_node_names: vec!['a', 'b'],
+            initial_member_count: 2,
+            clock_skew_ticks: 1,
+            window_ticks: 2,
             ticks_max: 4,
             min_roster: 1,
             departures_max: 0,
             crashes_max: 0,
-            removals_max: 0,
-            allows_late_shares: false,
-            has_zombies: false,
-            boots_isolated: false,
+            forced_removals_max: 0,
+            allows_mid_window_shares: false,
+            allows_overlapping_incarnations: false,
+            allows_boot_without_peers: false,
             delivers_newest_only: false,
             share_holders_min: 2,
             rules: SafetyRules::ALL,
@@ -79,10 +79,10 @@ enum Action {
     /// Starts a replica with its clock `ahead` by that many ticks.
     Boot {
         replica: usize,
-        ahead: u64,
-        contact: Option<usize>,
+        clock_ahead_ticks: u64,
+        seed_peer: Option<usize>,
     },
-    Receive {
+    ReceiveRecord {
         replica: usize,
         owner: usize,
         version: u64,
@@ -96,27 +96,27 @@ enum Action {
     Crash {
         replica: usize,
     },
-    Forget {
+    ForgetMember {
         replica: usize,
-        gone: usize,
+        forgotten_replica: usize,
     },
 }
 
 impl Scenario {
-    fn roster(&self, id: &ReplicaId) -> Roster {
+    fn new_roster(&self, id: &ReplicaId) -> Roster {
         let config = RosterConfig {
-            skew: Duration::from_millis(self.clock_skew * TICK_MILLIS),
+            skew: Duration::from_millis(self.clock_skew_ticks * TICK_MILLIS),
             min_roster: self.min_roster,
             listen: Duration::ZERO,
             strict_start: true,
-            retire_on_restart: !self.has_zombies,
+            retire_on_restart: !self.allows_overlapping_incarnations,
             forget_after: None,
         };
-        Roster::new(id.clone(), config).with_rules(self.rules)
+        Roster::new(id.clone(), config).with_safety_rules(self.rules)
     }
 
-    fn id(&self, replica: usize, boot: u64) -> ReplicaId {
-        let node = self.nodes[replica]
+    fn replica_id(&self, replica: usize, boot: u64) -> ReplicaId {
+        let node = self.replica_node_names[replica]
             .to_string()
             .parse()
             .expect("a letter is a node id");
@@ -126,50 +126,52 @@ impl Scenario {
         }
     }
 
-    fn predecessors(&self, replica: usize) -> impl Iterator<Item = usize> {
-        (0..replica).filter(move |former| self.nodes[*former] == self.nodes[replica])
+    fn earlier_incarnations(&self, replica: usize) -> impl Iterator<Item = usize> {
+        (0..replica)
+            .filter(move |former| self.replica_node_names[*former] == self.replica_node_names[replica])
     }
 
     fn may_boot(&self, state: &State, replica: usize, ahead: u64) -> bool {
-        let id = self.id(replica, state.now + ahead);
+        let id = self.replica_id(replica, state.now_ticks + ahead);
         // A machine's clock does not go back across a restart, so generations increase.
         let done = |former: usize| {
             let former = &state.replicas[former];
             former.has_booted
-                && (self.has_zombies || former.roster.is_none())
+                && (self.allows_overlapping_incarnations || former.roster.is_none())
                 && former.id.as_ref() < Some(&id)
         };
-        !state.replicas[replica].has_booted && self.predecessors(replica).all(done)
+        !state.replicas[replica].has_booted && self.earlier_incarnations(replica).all(done)
     }
 
     fn add_boot_actions(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
-        for ahead in (0..=self.clock_skew).filter(|ahead| self.may_boot(state, replica, *ahead)) {
-            if self.boots_isolated {
+        for ahead in (0..=self.clock_skew_ticks).filter(|ahead| self.may_boot(state, replica, *ahead)) {
+            if self.allows_boot_without_peers {
                 actions.push(Action::Boot {
                     replica,
-                    ahead,
-                    contact: None,
+                    clock_ahead_ticks: ahead,
+                    seed_peer: None,
                 });
             } else {
-                let contacts = (0..self.nodes.len()).filter(|contact| state.is_running(*contact));
+                let contacts =
+                    (0..self.replica_node_names.len()).filter(|contact| state.is_running(*contact));
                 actions.extend(contacts.map(|contact| Action::Boot {
                     replica,
-                    ahead,
-                    contact: Some(contact),
+                    clock_ahead_ticks: ahead,
+                    seed_peer: Some(contact),
                 }));
             }
         }
     }
 
-    fn add_actions(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
-        for owner in (0..self.nodes.len()).filter(|owner| *owner != replica) {
+    fn add_enabled_actions(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
+        for owner in (0..self.replica_node_names.len()).filter(|owner| *owner != replica) {
             let held = state.received_version(replica, owner);
             let newer = state.replicas[owner]
                 .published_records
                 .iter()
                 .map(|r| r.version)
                 .filter(|v| *v > held);
-            let hear = |version| Action::Receive {
+            let hear = |version| Action::ReceiveRecord {
                 replica,
                 owner,
                 version,
@@ -179,46 +181,49 @@ impl Scenario {
             } else {
                 actions.extend(newer.map(hear));
             }
-            if state.removals < self.removals_max
+            if state.forced_removal_count < self.forced_removals_max
                 && state.replicas[owner].has_booted
                 && !state.is_running(owner)
             {
-                actions.push(Action::Forget { replica, gone: owner });
+                actions.push(Action::ForgetMember {
+                    replica,
+                    forgotten_replica: owner,
+                });
             }
         }
         let leaving = state.replicas[replica]
             .published_records
             .last()
             .is_some_and(|r| r.leaving_at.is_some());
-        if state.departures < self.departures_max && !leaving {
+        if state.departure_count < self.departures_max && !leaving {
             actions.push(Action::Leave { replica });
         }
-        if state.crashes < self.crashes_max {
+        if state.crash_count < self.crashes_max {
             actions.push(Action::Crash { replica });
         }
-        if self.allows_late_shares && state.clock(replica).0 >= self.window * TICK_MILLIS {
+        if self.allows_mid_window_shares && state.replica_time(replica).0 >= self.window_ticks * TICK_MILLIS {
             actions.push(Action::TakeShare { replica });
         }
     }
 
     fn tick(&self, state: &mut State) {
-        state.now += 1;
-        let add_actions: Vec<_> = (0..self.nodes.len())
+        state.now_ticks += 1;
+        let add_actions: Vec<_> = (0..self.replica_node_names.len())
             .filter(|replica| state.is_running(*replica))
             .collect();
         for replica in add_actions {
-            let clock = state.clock(replica).0 / TICK_MILLIS;
-            let start = clock - clock % self.window;
+            let clock = state.replica_time(replica).0 / TICK_MILLIS;
+            let start = clock - clock % self.window_ticks;
             if start == clock {
                 // Only the window that begins is open: the former's decisions and departed are let go.
-                state.update(replica, |roster, now| {
+                state.update_roster(replica, |roster, now| {
                     roster.retain(&[UnixMillis(start * TICK_MILLIS)], now);
                 });
-                if !self.allows_late_shares && start > 0 {
+                if !self.allows_mid_window_shares && start > 0 {
                     state.take_share(replica, start);
                 }
             } else {
-                state.update(replica, |roster, now| roster.handle_tick(now));
+                state.update_roster(replica, |roster, now| roster.handle_tick(now));
             }
         }
     }
@@ -229,13 +234,13 @@ impl Model for Scenario {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        let ids: Vec<_> = (0..self.initial_members)
-            .map(|replica| self.id(replica, 0))
+        let ids: Vec<_> = (0..self.initial_member_count)
+            .map(|replica| self.replica_id(replica, 0))
             .collect();
         let mut starts = vec![Vec::new()];
-        for _ in 0..self.initial_members {
+        for _ in 0..self.initial_member_count {
             let longer = |ahead: &Vec<u64>| {
-                (0..=self.clock_skew)
+                (0..=self.clock_skew_ticks)
                     .map(|a| [&ahead[..], &[a]].concat())
                     .collect::<Vec<_>>()
             };
@@ -243,11 +248,11 @@ impl Model for Scenario {
         }
         let records: Vec<_> = ids
             .iter()
-            .map(|id| self.roster(id).with_members(&ids).record().clone())
+            .map(|id| self.new_roster(id).with_members(&ids).record().clone())
             .collect();
         let build = |ahead: Vec<u64>| {
             let member = |replica: usize| {
-                let mut roster = self.roster(&ids[replica]).with_members(&ids);
+                let mut roster = self.new_roster(&ids[replica]).with_members(&ids);
                 for (id, record) in ids.iter().zip(&records) {
                     roster.handle_record(id, record, UnixMillis(ahead[replica] * TICK_MILLIS));
                 }
@@ -255,7 +260,7 @@ impl Model for Scenario {
                 let (roster, id) = (Some(roster), Some(ids[replica].clone()));
                 HashedCow::new(Replica {
                     has_booted: true,
-                    clock_offset: ahead[replica],
+                    clock_offset_ticks: ahead[replica],
                     roster,
                     id,
                     published_records: published,
@@ -263,34 +268,35 @@ impl Model for Scenario {
             };
             let absent = Replica {
                 has_booted: false,
-                clock_offset: 0,
+                clock_offset_ticks: 0,
                 roster: None,
                 id: None,
                 published_records: Vec::new(),
             };
-            let absent = vec![HashedCow::new(absent); self.nodes.len() - self.initial_members];
-            let replicas = (0..self.initial_members).map(member).chain(absent).collect();
+            let absent =
+                vec![HashedCow::new(absent); self.replica_node_names.len() - self.initial_member_count];
+            let replicas = (0..self.initial_member_count).map(member).chain(absent).collect();
             State {
-                now: 0,
+                now_ticks: 0,
                 replicas,
-                shares_by_window: BTreeMap::new(),
-                departures: 0,
-                crashes: 0,
-                removals: 0,
+                share_totals_by_window: BTreeMap::new(),
+                departure_count: 0,
+                crash_count: 0,
+                forced_removal_count: 0,
             }
         };
         starts.into_iter().map(build).collect()
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        for replica in 0..self.nodes.len() {
+        for replica in 0..self.replica_node_names.len() {
             if state.is_running(replica) {
-                self.add_actions(state, replica, actions);
+                self.add_enabled_actions(state, replica, actions);
             } else {
                 self.add_boot_actions(state, replica, actions);
             }
         }
-        if state.now < self.ticks_max {
+        if state.now_ticks < self.ticks_max {
             actions.push(Action::Tick);
         }
     }
@@ -301,46 +307,49 @@ impl Model for Scenario {
             Action::Tick => self.tick(&mut state),
             Action::Boot {
                 replica,
-                ahead,
-                contact,
+                clock_ahead_ticks: ahead,
+                seed_peer: contact,
             } => {
-                let id = self.id(replica, state.now + ahead);
-                let roster = self.roster(&id);
+                let id = self.replica_id(replica, state.now_ticks + ahead);
+                let roster = self.new_roster(&id);
                 let published = vec![roster.record().clone()];
                 let (roster, id) = (Some(roster), Some(id));
                 state.replicas[replica] = HashedCow::new(Replica {
                     has_booted: true,
-                    clock_offset: ahead,
+                    clock_offset_ticks: ahead,
                     roster,
                     id,
                     published_records: published,
                 });
                 if let Some(contact) = contact {
                     let version = state.replicas[contact].published_records.last()?.version;
-                    state.receive(replica, contact, version);
+                    state.receive_record(replica, contact, version);
                 }
             }
-            Action::Receive {
+            Action::ReceiveRecord {
                 replica,
                 owner,
                 version,
-            } => state.receive(replica, owner, version),
+            } => state.receive_record(replica, owner, version),
             Action::TakeShare { replica } => {
-                let clock = state.clock(replica).0 / TICK_MILLIS;
-                state.take_share(replica, clock - clock % self.window);
+                let clock = state.replica_time(replica).0 / TICK_MILLIS;
+                state.take_share(replica, clock - clock % self.window_ticks);
             }
             Action::Leave { replica } => {
-                state.departures += 1;
-                state.update(replica, Roster::leave);
+                state.departure_count += 1;
+                state.update_roster(replica, Roster::leave);
             }
             Action::Crash { replica } => {
-                state.crashes += 1;
-                state.replicas[replica].change(|state| state.roster = None);
+                state.crash_count += 1;
+                state.replicas[replica].modify(|state| state.roster = None);
             }
-            Action::Forget { replica, gone } => {
-                state.removals += 1;
+            Action::ForgetMember {
+                replica,
+                forgotten_replica: gone,
+            } => {
+                state.forced_removal_count += 1;
                 let node = state.replicas[gone].id.clone()?.node;
-                state.update(replica, |roster, clock| roster.forget(&node, clock));
+                state.update_roster(replica, |roster, clock| roster.forget(&node, clock));
             }
         }
         state.canonicalize(self);
@@ -353,14 +362,14 @@ impl Model for Scenario {
                 let within = |(_, sums): &(usize, [u64; 3])| {
                     sums.iter().zip(LIMIT_KEY_PAIRS).all(|(s, (l, _))| *s <= l)
                 };
-                state.shares_by_window.values().all(within)
+                state.share_totals_by_window.values().all(within)
             }),
             Property::sometimes(
                 "all who can share a whole limit",
                 |model: &Self, state: &State| {
                     let whole = LIMIT_KEY_PAIRS.map(|(limit, _)| limit);
                     state
-                        .shares_by_window
+                        .share_totals_by_window
                         .values()
                         .any(|(takers, sums)| *takers >= model.share_holders_min && *sums == whole)
                 },

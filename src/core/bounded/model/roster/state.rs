@@ -12,38 +12,38 @@ use crate::replica::ReplicaId;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct State {
-    pub(super) now: u64,
+    pub(super) now_ticks: u64,
     pub(super) replicas: Vec<HashedCow<Replica>>,
     /// For each window start: the number of replicas that took a share, and the sum of their shares for each of [`LIMIT_KEY_PAIRS`].
-    pub(super) shares_by_window: BTreeMap<u64, (usize, [u64; 3])>,
-    pub(super) departures: usize,
-    pub(super) crashes: usize,
-    pub(super) removals: usize,
+    pub(super) share_totals_by_window: BTreeMap<u64, (usize, [u64; 3])>,
+    pub(super) departure_count: usize,
+    pub(super) crash_count: usize,
+    pub(super) forced_removal_count: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Replica {
     pub(super) has_booted: bool,
     /// The offset of its clock, in ticks.
-    pub(super) clock_offset: u64,
+    pub(super) clock_offset_ticks: u64,
     /// Its roster; `None` while the process is not running.
     pub(super) roster: Option<Roster>,
     pub(super) id: Option<ReplicaId>,
     pub(super) published_records: Vec<RosterRecord>,
 }
 impl State {
-    pub(super) fn clock(&self, replica: usize) -> UnixMillis {
-        UnixMillis((self.now + self.replicas[replica].clock_offset) * TICK_MILLIS)
+    pub(super) fn replica_time(&self, replica: usize) -> UnixMillis {
+        UnixMillis((self.now_ticks + self.replicas[replica].clock_offset_ticks) * TICK_MILLIS)
     }
 
     /// Applies `change` to a replica's roster, and publishes the resulting record.
-    pub(super) fn update<R>(
+    pub(super) fn update_roster<R>(
         &mut self,
         replica: usize,
         change: impl FnOnce(&mut Roster, UnixMillis) -> R,
     ) -> R {
-        let clock = self.clock(replica);
-        self.replicas[replica].change(|state| {
+        let clock = self.replica_time(replica);
+        self.replicas[replica].modify(|state| {
             let roster = state.roster.as_mut().expect("actions are of running processes");
             let result = change(roster, clock);
             if state.published_records.last() != Some(roster.record()) {
@@ -58,14 +58,14 @@ impl State {
         })
     }
 
-    pub(super) fn receive(&mut self, replica: usize, owner: usize, version: u64) {
+    pub(super) fn receive_record(&mut self, replica: usize, owner: usize, version: u64) {
         let id = self.replicas[owner].id.clone().expect("who published has booted");
         let record = self.replicas[owner]
             .published_records
             .iter()
             .find(|record| record.version == version);
         let record = record.expect("actions name published versions").clone();
-        self.update(replica, |roster, clock| roster.handle_record(&id, &record, clock));
+        self.update_roster(replica, |roster, clock| roster.handle_record(&id, &record, clock));
     }
 
     pub(super) fn take_share(&mut self, replica: usize, start: u64) {
@@ -74,14 +74,14 @@ impl State {
             .roster
             .as_ref()
             .map_or(0, |roster| roster.decided().count());
-        let taken = self.update(replica, |roster, clock| {
+        let taken = self.update_roster(replica, |roster, clock| {
             let taken = roster.take(open[0], clock);
             (taken, roster.decided().count())
         });
         if let (Ok(membership), after) = taken
             && after > before
         {
-            let entry = self.shares_by_window.entry(start).or_default();
+            let entry = self.share_totals_by_window.entry(start).or_default();
             entry.0 += 1;
             for (sum, (limit, key)) in entry.1.iter_mut().zip(LIMIT_KEY_PAIRS) {
                 *sum += share(&membership, limit, key);
@@ -94,19 +94,20 @@ impl State {
         let held_version = roster
             .as_ref()
             .zip(id.as_ref())
-            .map(|(roster, id)| roster.received_version(id));
+            .map(|(roster, id)| roster.received_record_version(id));
         held_version.unwrap_or(0)
     }
 
     /// Drops data that no later step can observe, so that equivalent states compare equal.
     pub(super) fn canonicalize(&mut self, scenario: &Scenario) {
-        let now = self.now;
-        let length = if scenario.allows_late_shares {
-            scenario.window
+        let now = self.now_ticks;
+        let length = if scenario.allows_mid_window_shares {
+            scenario.window_ticks
         } else {
             0
         };
-        self.shares_by_window.retain(|start, _| now <= start + length);
+        self.share_totals_by_window
+            .retain(|start, _| now <= start + length);
         for owner in 0..self.replicas.len() {
             let may_hear = |replica: &usize| {
                 *replica != owner && (!self.replicas[*replica].has_booted || self.is_running(*replica))
@@ -123,7 +124,7 @@ impl State {
                 |record: &RosterRecord| record.version <= least.unwrap_or(last) && record.version != last;
             if self.replicas[owner].published_records.iter().any(useless) {
                 self.replicas[owner]
-                    .change(|state| state.published_records.retain(|record| !useless(record)));
+                    .modify(|state| state.published_records.retain(|record| !useless(record)));
             }
         }
     }

@@ -1,28 +1,28 @@
-use super::super::{assert_holds, assert_violates, random_walks};
+use super::super::{assert_properties_hold, assert_violates, run_random_walks};
 use super::{SAFETY_PROPERTY, Scenario};
 use crate::bounded::safety_rules::SafetyRules;
 
-fn join() -> Scenario {
+fn join_scenario() -> Scenario {
     Scenario {
-        nodes: vec!['a', 'b', 'c'],
+        replica_node_names: vec!['a', 'b', 'c'],
         share_holders_min: 3,
         ..Scenario::default()
     }
 }
 
-fn restart() -> Scenario {
+fn restart_scenario() -> Scenario {
     Scenario {
-        nodes: vec!['a', 'b', 'a'],
+        replica_node_names: vec!['a', 'b', 'a'],
         crashes_max: 1,
         min_roster: 2,
         ..Scenario::default()
     }
 }
 
-fn founding() -> Scenario {
+fn bootstrap_scenario() -> Scenario {
     Scenario {
-        initial_members: 0,
-        boots_isolated: true,
+        initial_member_count: 0,
+        allows_boot_without_peers: true,
         min_roster: 2,
         ..Scenario::default()
     }
@@ -30,20 +30,20 @@ fn founding() -> Scenario {
 
 #[test]
 fn members_that_leave_never_leave_more_than_the_limit() {
-    assert_holds(
+    assert_properties_hold(
         "leave",
         &Scenario {
             departures_max: 1,
             ticks_max: 7,
-            window: 3,
+            window_ticks: 3,
             ..Scenario::default()
         },
     );
-    assert_holds(
+    assert_properties_hold(
         "leave, lazy",
         &Scenario {
             departures_max: 1,
-            allows_late_shares: true,
+            allows_mid_window_shares: true,
             ..Scenario::default()
         },
     );
@@ -51,77 +51,77 @@ fn members_that_leave_never_leave_more_than_the_limit() {
 
 #[test]
 fn a_joiner_never_adds_more_than_the_limit() {
-    assert_holds("join", &join());
-    assert_holds(
+    assert_properties_hold("join", &join_scenario());
+    assert_properties_hold(
         "join, leave",
         &Scenario {
             departures_max: 1,
             delivers_newest_only: true,
-            ..join()
+            ..join_scenario()
         },
     );
-    assert_holds(
+    assert_properties_hold(
         "join, lazy",
         &Scenario {
-            allows_late_shares: true,
+            allows_mid_window_shares: true,
             delivers_newest_only: true,
-            ..join()
+            ..join_scenario()
         },
     );
 }
 
 #[test]
 fn a_restart_never_adds_more_than_the_limit() {
-    assert_holds(
+    assert_properties_hold(
         "restart",
         &Scenario {
             ticks_max: 6,
-            ..restart()
+            ..restart_scenario()
         },
     );
-    assert_holds(
+    assert_properties_hold(
         "restart, leave",
         &Scenario {
             departures_max: 1,
             delivers_newest_only: true,
-            ..restart()
+            ..restart_scenario()
         },
     );
-    assert_holds(
+    assert_properties_hold(
         "zombie",
         &Scenario {
             crashes_max: 0,
-            has_zombies: true,
+            allows_overlapping_incarnations: true,
             delivers_newest_only: true,
-            ..restart()
+            ..restart_scenario()
         },
     );
 }
 
 #[test]
 fn founders_never_begin_with_more_than_the_limit() {
-    assert_holds("founding", &founding());
-    assert_holds(
+    assert_properties_hold("founding", &bootstrap_scenario());
+    assert_properties_hold(
         "founding of three",
         &Scenario {
-            nodes: vec!['a', 'b', 'c'],
+            replica_node_names: vec!['a', 'b', 'c'],
             delivers_newest_only: true,
-            clock_skew: 0,
-            ..founding()
+            clock_skew_ticks: 0,
+            ..bootstrap_scenario()
         },
     );
     let alone = Scenario {
-        nodes: vec!['a', 'a'],
+        replica_node_names: vec!['a', 'a'],
         min_roster: 1,
         crashes_max: 1,
         share_holders_min: 1,
-        ..founding()
+        ..bootstrap_scenario()
     };
-    assert_holds(
+    assert_properties_hold(
         "founder of one, restart",
         &Scenario {
             ticks_max: 7,
-            window: 3,
+            window_ticks: 3,
             ..alone
         },
     );
@@ -131,14 +131,14 @@ fn founders_never_begin_with_more_than_the_limit() {
 fn forgetting_a_crashed_member_never_adds_more_than_the_limit() {
     let forget = Scenario {
         crashes_max: 1,
-        removals_max: 1,
+        forced_removals_max: 1,
         delivers_newest_only: true,
-        ..join()
+        ..join_scenario()
     };
-    assert_holds(
+    assert_properties_hold(
         "forget",
         &Scenario {
-            clock_skew: 0,
+            clock_skew_ticks: 0,
             share_holders_min: 2,
             ..forget
         },
@@ -148,12 +148,12 @@ fn forgetting_a_crashed_member_never_adds_more_than_the_limit() {
 #[test]
 fn larger_clusters_never_exceed_the_limit() {
     let four = Scenario {
-        nodes: vec!['a', 'b', 'c', 'd'],
+        replica_node_names: vec!['a', 'b', 'c', 'd'],
         min_roster: 3,
         ticks_max: 6,
         ..Scenario::default()
     };
-    let walk = |name, scenario: Scenario| random_walks(name, &scenario, |_| {});
+    let walk = |name, scenario: Scenario| run_random_walks(name, &scenario, |_| {});
     walk(
         "two join, two leave",
         Scenario {
@@ -166,12 +166,12 @@ fn larger_clusters_never_exceed_the_limit() {
         "two join, two leave, lazy",
         Scenario {
             departures_max: 2,
-            allows_late_shares: true,
+            allows_mid_window_shares: true,
             ..four.clone()
         },
     );
     let restarts = Scenario {
-        nodes: vec!['a', 'b', 'a', 'b'],
+        replica_node_names: vec!['a', 'b', 'a', 'b'],
         crashes_max: 2,
         min_roster: 2,
         ..four.clone()
@@ -184,8 +184,8 @@ fn larger_clusters_never_exceed_the_limit() {
         },
     );
     let founding = Scenario {
-        initial_members: 0,
-        boots_isolated: true,
+        initial_member_count: 0,
+        allows_boot_without_peers: true,
         ticks_max: 8,
         ..four
     };
@@ -203,7 +203,7 @@ fn larger_clusters_never_exceed_the_limit() {
 fn after_faults_end_every_live_node_shares_again_within_three_windows() {
     let heals = |name, scenario: Scenario| {
         let (mut shared, mut worst) = (0, 0);
-        random_walks(name, &scenario, |state| {
+        run_random_walks(name, &scenario, |state| {
             if let Some(able) = scenario.eligible_replicas(&state) {
                 let windows = scenario.windows_until_recovery(state.clone(), &able);
                 worst = worst
@@ -221,15 +221,15 @@ fn after_faults_end_every_live_node_shares_again_within_three_windows() {
         "join, leave, heal",
         Scenario {
             departures_max: 1,
-            ..join()
+            ..join_scenario()
         },
     );
-    heals("restart, heal", restart());
+    heals("restart, heal", restart_scenario());
     heals(
         "founding, heal",
         Scenario {
-            nodes: vec!['a', 'b', 'c'],
-            ..founding()
+            replica_node_names: vec!['a', 'b', 'c'],
+            ..bootstrap_scenario()
         },
     );
 }
@@ -237,10 +237,17 @@ fn after_faults_end_every_live_node_shares_again_within_three_windows() {
 #[test]
 fn without_from_a_joiner_counts_in_a_window_that_did_not_count_it() {
     let rules = SafetyRules {
-        listed_before_window: false,
+        require_listing_before_window: false,
         ..SafetyRules::ALL
     };
-    assert_violates("no from", SAFETY_PROPERTY, Scenario { rules, ..join() });
+    assert_violates(
+        "no from",
+        SAFETY_PROPERTY,
+        Scenario {
+            rules,
+            ..join_scenario()
+        },
+    );
 }
 
 #[test]
@@ -263,14 +270,14 @@ fn without_until_a_leaver_is_not_counted_in_the_window_it_spent_in() {
 #[test]
 fn without_the_skew_after_boot_a_restart_spends_again() {
     let rules = SafetyRules {
-        wait_for_skew: false,
+        wait_skew_after_boot: false,
         ..SafetyRules::ALL
     };
     let alone = Scenario {
-        nodes: vec!['a', 'a'],
+        replica_node_names: vec!['a', 'a'],
         min_roster: 1,
         crashes_max: 1,
-        ..founding()
+        ..bootstrap_scenario()
     };
     assert_violates("no + S", SAFETY_PROPERTY, Scenario { rules, ..alone });
 }
@@ -278,16 +285,23 @@ fn without_the_skew_after_boot_a_restart_spends_again() {
 #[test]
 fn without_gathering_two_founders_each_take_the_whole() {
     let rules = SafetyRules {
-        min_roster: false,
+        require_min_roster: false,
         ..SafetyRules::ALL
     };
-    assert_violates("no gathering", SAFETY_PROPERTY, Scenario { rules, ..founding() });
+    assert_violates(
+        "no gathering",
+        SAFETY_PROPERTY,
+        Scenario {
+            rules,
+            ..bootstrap_scenario()
+        },
+    );
 }
 
 #[test]
 fn without_its_own_mark_a_leaver_takes_what_others_share() {
     let rules = SafetyRules {
-        stop_on_leave: false,
+        stop_shares_on_leave: false,
         ..SafetyRules::ALL
     };
     assert_violates(

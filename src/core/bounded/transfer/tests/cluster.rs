@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use weir_rules::{Hits, KeyHash, Now, Rule, SendThresholds, SyncMode, UnixMillis, Window};
+use weir_rules::{GossipSendThresholds, Hits, KeyHash, Now, Rule, SyncMode, UnixMillis, Window};
 
 use crate::bounded::{Membership, ShareTable};
 use crate::decide::{Charge, Limiter, Outcome, WaitHandle, WakeReason};
@@ -18,14 +18,14 @@ use crate::gossip::{Replication, ReplicationConfig};
 use crate::replica::{Generation, ReplicaId};
 
 /// The start of a minute.
-pub(crate) const START: UnixMillis = UnixMillis(1_767_614_400_000);
+pub(crate) const WINDOW_START: UnixMillis = UnixMillis(1_767_614_400_000);
 pub(crate) const WINDOW: Window = Window {
-    start: START,
-    end: UnixMillis(START.0 + 60_000),
+    start: WINDOW_START,
+    end: UnixMillis(WINDOW_START.0 + 60_000),
 };
 /// How long a request waits for tokens.
 const TOKEN_WAIT: Duration = Duration::from_millis(20);
-const STEP: Duration = Duration::from_millis(1);
+const TIME_STEP: Duration = Duration::from_millis(1);
 
 /// The faults of the network.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,7 @@ pub(crate) struct RequestCounts {
     pub(crate) admitted: u64,
     pub(crate) waited: u64,
     pub(crate) timed_out: u64,
-    pub(crate) exhausted: u64,
+    pub(crate) denied_exhausted: u64,
     pub(crate) denied: u64,
 }
 
@@ -82,19 +82,24 @@ pub(crate) struct TestCluster<'a> {
     limit: u64,
     waiters: Vec<Waiter<'a>>,
     frames_in_transit: Vec<(Duration, usize, Vec<u8>)>,
-    admitted: BTreeMap<u128, u64>,
+    admitted_hits: BTreeMap<u128, u64>,
 }
 
 /// Returns `count` limiters, each with one rule of `limit` per minute.
-pub(crate) fn limiters(count: usize, limit: u64) -> Vec<Limiter> {
+pub(crate) fn build_limiters(count: usize, limit: u64) -> Vec<Limiter> {
     let limiter = |_| {
         let rule = Rule::new("a", [format!("{limit}/minute").parse().unwrap()]);
-        Limiter::new(vec![rule], SyncMode::Bounded, SendThresholds::default(), 1 << 12)
+        Limiter::new(
+            vec![rule],
+            SyncMode::Bounded,
+            GossipSendThresholds::default(),
+            1 << 12,
+        )
     };
     (0..count).map(limiter).collect()
 }
 
-fn address(index: usize) -> SocketAddr {
+fn node_address(index: usize) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, 7000 + u16::try_from(index).unwrap()))
 }
 
@@ -130,7 +135,7 @@ impl<'a> TestCluster<'a> {
             limit,
             waiters: Vec::new(),
             frames_in_transit: Vec::new(),
-            admitted: BTreeMap::new(),
+            admitted_hits: BTreeMap::new(),
         };
         cluster.announce_members();
         cluster
@@ -145,18 +150,18 @@ impl<'a> TestCluster<'a> {
 
     pub(crate) fn membership(&self, holder: usize) -> Arc<Membership> {
         let members = self.nodes.iter().map(|node| node.id.clone());
-        Arc::new(Membership::try_new(START, &self.nodes[holder].id, members).unwrap())
+        Arc::new(Membership::try_new(WINDOW_START, &self.nodes[holder].id, members).unwrap())
     }
 
     pub(crate) fn assign_share(&mut self, index: usize) {
         let membership = self.membership(index);
         let node = &mut self.nodes[index];
         node.shares.replace([membership]);
-        node.replication.reassess(START);
+        node.replication.reassess(WINDOW_START);
     }
 
     pub(crate) fn now(&self, node: usize) -> Now {
-        let wall = START.0 + (self.elapsed - Duration::from_secs(1)).as_millis() as u64;
+        let wall = WINDOW_START.0 + (self.elapsed - Duration::from_secs(1)).as_millis() as u64;
         Now {
             monotonic: self.elapsed,
             wall: UnixMillis(wall.checked_add_signed(self.nodes[node].skew_millis).unwrap()),
@@ -169,7 +174,7 @@ impl<'a> TestCluster<'a> {
             let live = self.nodes.iter().enumerate();
             let live: Vec<_> = live
                 .filter(|(other, node)| *other != index && node.is_alive)
-                .map(|(other, node)| (node.id.clone(), address(other)))
+                .map(|(other, node)| (node.id.clone(), node_address(other)))
                 .collect();
             let now = self.now(index);
             self.nodes[index].replication.handle_membership(&live, now);
@@ -181,12 +186,12 @@ impl<'a> TestCluster<'a> {
     }
 
     /// Returns the hits admitted for `key` so far.
-    pub(crate) fn admitted(&self, key: u128) -> u64 {
-        self.admitted.get(&key).copied().unwrap_or(0)
+    pub(crate) fn admitted_hits(&self, key: u128) -> u64 {
+        self.admitted_hits.get(&key).copied().unwrap_or(0)
     }
 
     /// Sends a request to `node`. It waits for tokens if necessary.
-    pub(crate) fn request(&mut self, node: usize, key: u128, hits: u32) {
+    pub(crate) fn submit_request(&mut self, node: usize, key: u128, hits: u32) {
         let charge = Charge {
             rule: 0,
             key: KeyHash(key.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)),
@@ -209,7 +214,7 @@ impl<'a> TestCluster<'a> {
         };
         if decision.short.is_empty() {
             self.request_counts.denied += 1;
-        } else if let Some(waiter) = self.try_again(waiter) {
+        } else if let Some(waiter) = self.retry_waiter(waiter) {
             self.request_counts.waited += 1;
             self.waiters.push(waiter);
         }
@@ -219,8 +224,8 @@ impl<'a> TestCluster<'a> {
     fn record_outcome(&mut self, charge: &Charge, outcome: Outcome) -> bool {
         let is_admitted = outcome == Outcome::Admitted;
         if is_admitted {
-            let key = charge.key.0.wrapping_mul(multiplier_inverse());
-            let sum = self.admitted.entry(key).or_default();
+            let key = charge.key.0.wrapping_mul(key_multiplier_inverse());
+            let sum = self.admitted_hits.entry(key).or_default();
             *sum += u64::from(charge.hits.get());
             assert!(*sum <= self.limit, "{sum} of {} for {key}", self.limit);
             self.request_counts.admitted += u64::from(charge.hits.get());
@@ -229,14 +234,14 @@ impl<'a> TestCluster<'a> {
     }
 
     /// Decides a waiting request again. Returns it if it must keep waiting.
-    fn try_again(&mut self, waiter: Waiter<'a>) -> Option<Waiter<'a>> {
+    fn retry_waiter(&mut self, waiter: Waiter<'a>) -> Option<Waiter<'a>> {
         let now = self.now(waiter.node);
         let decision = self.limiters[waiter.node].check(&[waiter.charge], now.wall);
         if self.record_outcome(&waiter.charge, decision.outcome) {
             return None;
         }
         if decision.short.is_empty() {
-            self.request_counts.exhausted += 1;
+            self.request_counts.denied_exhausted += 1;
             return None;
         }
         assert!(self.limiters[waiter.node].want(&decision.short));
@@ -247,10 +252,10 @@ impl<'a> TestCluster<'a> {
         let mut context = Context::from_waker(Waker::noop());
         for mut waiter in std::mem::take(&mut self.waiters) {
             match waiter.wait_handle.as_mut().poll(&mut context) {
-                Poll::Ready(WakeReason::Exhausted) => self.request_counts.exhausted += 1,
+                Poll::Ready(WakeReason::Exhausted) => self.request_counts.denied_exhausted += 1,
                 _ if self.elapsed >= waiter.deadline => self.request_counts.timed_out += 1,
                 Poll::Ready(WakeReason::Retry) => {
-                    if let Some(waiter) = self.try_again(waiter) {
+                    if let Some(waiter) = self.retry_waiter(waiter) {
                         self.waiters.push(waiter);
                     }
                 }
@@ -261,7 +266,7 @@ impl<'a> TestCluster<'a> {
 
     /// Advances by one millisecond: delivers frames, and polls the cores and the waiting requests.
     pub(crate) fn step(&mut self) {
-        self.elapsed += STEP;
+        self.elapsed += TIME_STEP;
         let due;
         (due, self.frames_in_transit) = std::mem::take(&mut self.frames_in_transit)
             .into_iter()
@@ -309,14 +314,14 @@ impl<'a> TestCluster<'a> {
         }
     }
 
-    pub(crate) fn run(&mut self, millis: u64) {
+    pub(crate) fn run_for_millis(&mut self, millis: u64) {
         for _ in 0..millis {
             self.step();
         }
     }
 
     /// Returns the token requests that all nodes have sent.
-    pub(crate) fn token_requests(&self) -> u64 {
+    pub(crate) fn token_request_count(&self) -> u64 {
         let token_requests = self
             .nodes
             .iter()
@@ -330,7 +335,7 @@ impl<'a> TestCluster<'a> {
 }
 
 /// Returns the inverse, modulo 2^128, of the odd multiplier that spreads keys (Newton's iteration).
-fn multiplier_inverse() -> u128 {
+fn key_multiplier_inverse() -> u128 {
     let odd = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835_u128;
     (0..7).fold(odd, |x, _| {
         x.wrapping_mul(2_u128.wrapping_sub(odd.wrapping_mul(x)))

@@ -9,7 +9,7 @@ use crate::bounded::{TokenReply, TokenRequest};
 use crate::gossip::Replication;
 use crate::gossip::codec::{self, Body, FRAME_VERSION_TOKENS, Frame, Version};
 use crate::replica::Generation;
-use cluster::{Faults, NO_FAULTS, START, TestCluster, WINDOW, limiters};
+use cluster::{Faults, NO_FAULTS, TestCluster, WINDOW, WINDOW_START, build_limiters};
 
 /// Sends `requests` of `hits` each to random nodes among `at`, `per_step` in each millisecond.
 fn send_load(cluster: &mut TestCluster<'_>, at: &[usize], (requests, per_step): (u64, u64), hits: u32) {
@@ -17,12 +17,12 @@ fn send_load(cluster: &mut TestCluster<'_>, at: &[usize], (requests, per_step): 
     while left > 0 {
         for _ in 0..per_step.min(left) {
             let node = at[cluster.rng.random_range(0..at.len())];
-            cluster.request(node, 1, hits);
+            cluster.submit_request(node, 1, hits);
             left -= 1;
         }
         cluster.step();
     }
-    cluster.run(40);
+    cluster.run_for_millis(40);
     assert_eq!(cluster.waiter_count(), 0);
 }
 
@@ -39,7 +39,7 @@ proptest! {
         faults in (0..40_u32, 0..30_u32, 1..30_u64),
         seed: u64,
     ) {
-        let limiters = limiters(nodes, limit);
+        let limiters = build_limiters(nodes, limit);
         let mut cluster = TestCluster::new(&limiters, limit, seed >> 1);
         let (lost, repeated, delay_max) = faults;
         cluster.faults = Faults { loss_percent: lost, duplicate_percent: repeated, delay_max_millis: delay_max };
@@ -57,22 +57,22 @@ proptest! {
             for _ in 0..cluster.rng.random_range(0..3) {
                 let (node, hits) = (cluster.rng.random_range(0..nodes), cluster.rng.random_range(1..=hits_max));
                 let key = cluster.rng.random_range(0..2);
-                cluster.request(node, key, hits);
+                cluster.submit_request(node, key, hits);
             }
             cluster.step();
         }
-        cluster.run(300);
-        let asks = cluster.token_requests();
-        cluster.run(300);
-        prop_assert_eq!(cluster.token_requests(), asks, "somebody asks for ever");
+        cluster.run_for_millis(300);
+        let asks = cluster.token_request_count();
+        cluster.run_for_millis(300);
+        prop_assert_eq!(cluster.token_request_count(), asks, "somebody asks for ever");
         // What is left is left because of its size alone, and nobody keeps it from the rest.
         cluster.faults = NO_FAULTS;
         for _ in 0..5 * limit.max(10) {
             let node = cluster.rng.random_range(0..nodes);
-            cluster.request(node, 0, 1);
-            cluster.run(2);
+            cluster.submit_request(node, 0, 1);
+            cluster.run_for_millis(2);
         }
-        prop_assert_eq!(cluster.admitted(0), limit);
+        prop_assert_eq!(cluster.admitted_hits(0), limit);
     }
 }
 
@@ -81,14 +81,14 @@ fn a_healthy_cluster_admits_the_whole_limit_and_not_a_hit_more_whatever_the_traf
     for (nodes, limit) in [(2, 100), (3, 300), (3, 5), (5, 7), (10, 1_000), (1, 10)] {
         for at in [0..nodes, 0..1, nodes - 1..nodes] {
             for (hits, per_step) in [(1, 1), (1, 20), (1, 10 * limit), (3, 5)] {
-                let limiters = limiters(nodes, limit);
+                let limiters = build_limiters(nodes, limit);
                 let mut cluster = TestCluster::new(&limiters, limit, limit);
                 cluster.assign_all_shares();
                 let at: Vec<usize> = at.clone().collect();
                 send_load(&mut cluster, &at, (10 * limit, per_step), hits);
                 // What the room turned away came in one burst; others come after it.
                 send_load(&mut cluster, &at, (limit, 1), hits);
-                let rest = limit - cluster.admitted(1);
+                let rest = limit - cluster.admitted_hits(1);
                 let what = format!("{nodes} nodes, {limit}, at {at:?}, {hits} hits, {per_step} at once");
                 assert!(
                     rest < u64::from(hits),
@@ -105,13 +105,13 @@ fn few_requests_wait_where_the_limit_is_large_against_the_cluster() {
     for nodes in [3, 10] {
         let limit = 100 * nodes as u64;
         for at in [(0..nodes).collect::<Vec<_>>(), vec![0]] {
-            let limiters = limiters(nodes, limit);
+            let limiters = build_limiters(nodes, limit);
             let mut cluster = TestCluster::new(&limiters, limit, 7);
             cluster.assign_all_shares();
             send_load(&mut cluster, &at, (3 * limit, 1), 1);
-            assert_eq!(cluster.admitted(1), limit, "{:?}", cluster.request_counts);
+            assert_eq!(cluster.admitted_hits(1), limit, "{:?}", cluster.request_counts);
             let waited = cluster.request_counts.waited
-                - cluster.request_counts.exhausted
+                - cluster.request_counts.denied_exhausted
                 - cluster.request_counts.timed_out;
             assert!(
                 waited * 20 <= limit,
@@ -125,20 +125,20 @@ fn few_requests_wait_where_the_limit_is_large_against_the_cluster() {
 #[test]
 fn of_five_hits_over_three_nodes_exactly_five_pass_whichever_nodes_are_asked() {
     for seed in 0..200 {
-        let limiters = limiters(3, 5);
+        let limiters = build_limiters(3, 5);
         let mut cluster = TestCluster::new(&limiters, 5, seed);
         cluster.assign_all_shares();
         for _ in 0..10 {
             let node = cluster.rng.random_range(0..3);
-            cluster.request(node, 1, 1);
-            cluster.run(25);
+            cluster.submit_request(node, 1, 1);
+            cluster.run_for_millis(25);
             // One after the other: none is denied while a right is left.
             let asked = cluster.request_counts.admitted
                 + cluster.request_counts.denied
-                + cluster.request_counts.exhausted
+                + cluster.request_counts.denied_exhausted
                 + cluster.request_counts.timed_out;
             assert_eq!(
-                cluster.admitted(1),
+                cluster.admitted_hits(1),
                 asked.min(5),
                 "seed {seed}: {:?}",
                 cluster.request_counts
@@ -149,41 +149,41 @@ fn of_five_hits_over_three_nodes_exactly_five_pass_whichever_nodes_are_asked() {
 
 #[test]
 fn denials_are_immediate_while_all_peers_are_empty() {
-    let limiters = limiters(3, 9);
+    let limiters = build_limiters(3, 9);
     let mut cluster = TestCluster::new(&limiters, 9, 1);
     // The last one has not decided.
     (0..2).for_each(|node| cluster.assign_share(node));
-    cluster.run(2_000);
+    cluster.run_for_millis(2_000);
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
-    assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.request_counts);
-    let (before, asks) = (cluster.request_counts, cluster.token_requests());
+    assert_eq!(cluster.admitted_hits(1), 6, "{:?}", cluster.request_counts);
+    let (before, asks) = (cluster.request_counts, cluster.token_request_count());
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
     assert_eq!(
-        (cluster.request_counts.waited, cluster.token_requests()),
+        (cluster.request_counts.waited, cluster.token_request_count()),
         (before.waited, asks)
     );
     assert_eq!(cluster.request_counts.denied, before.denied + 30);
     assert_eq!(cluster.nodes[0].replication.transfer_stats().exhausted, 1);
     // It decides late, and those who asked hear of it.
     cluster.assign_share(2);
-    cluster.run(5);
+    cluster.run_for_millis(5);
     assert_eq!(cluster.nodes[0].replication.transfer_stats().exhausted, 0);
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
-    assert_eq!(cluster.admitted(1), 9, "{:?}", cluster.request_counts);
+    assert_eq!(cluster.admitted_hits(1), 9, "{:?}", cluster.request_counts);
 }
 
 #[test]
 fn an_empty_peer_is_asked_again_when_it_reappears_and_after_a_second() {
     for reappears in [true, false] {
-        let limiters = limiters(3, 9);
+        let limiters = build_limiters(3, 9);
         let mut cluster = TestCluster::new(&limiters, 9, 1);
         (0..2).for_each(|node| cluster.assign_share(node));
-        cluster.run(2_000);
+        cluster.run_for_millis(2_000);
         send_load(&mut cluster, &[0, 1], (30, 1), 1);
         // It decides late, and what tells of it is lost.
         cluster.cut_links = vec![(2, 0), (2, 1)];
         cluster.assign_share(2);
-        cluster.run(100);
+        cluster.run_for_millis(100);
         cluster.cut_links.clear();
         if reappears {
             for alive in [false, true] {
@@ -192,46 +192,46 @@ fn an_empty_peer_is_asked_again_when_it_reappears_and_after_a_second() {
             }
         } else {
             send_load(&mut cluster, &[0, 1], (30, 1), 1);
-            assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.request_counts);
-            cluster.run(1_000);
+            assert_eq!(cluster.admitted_hits(1), 6, "{:?}", cluster.request_counts);
+            cluster.run_for_millis(1_000);
         }
         send_load(&mut cluster, &[0, 1], (30, 1), 1);
-        assert_eq!(cluster.admitted(1), 9, "{:?}", cluster.request_counts);
+        assert_eq!(cluster.admitted_hits(1), 9, "{:?}", cluster.request_counts);
     }
 }
 
 #[test]
 fn a_partition_keeps_the_rights_of_each_side_there_and_gives_them_back_when_it_heals() {
-    let limiters = limiters(3, 30);
+    let limiters = build_limiters(3, 30);
     let mut cluster = TestCluster::new(&limiters, 30, 1);
     cluster.assign_all_shares();
     cluster.cut_links = vec![(0, 2), (2, 0), (1, 2), (2, 1)];
     send_load(&mut cluster, &[0], (100, 1), 1);
-    assert_eq!(cluster.admitted(1), 20, "{:?}", cluster.request_counts);
+    assert_eq!(cluster.admitted_hits(1), 20, "{:?}", cluster.request_counts);
     assert!(
         cluster.request_counts.timed_out > 0,
         "what the third has is not known"
     );
     cluster.cut_links.clear();
-    cluster.run(100);
+    cluster.run_for_millis(100);
     send_load(&mut cluster, &[0], (100, 1), 1);
-    assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.request_counts);
+    assert_eq!(cluster.admitted_hits(1), 30, "{:?}", cluster.request_counts);
 }
 
 #[test]
 fn the_last_live_node_detects_exhaustion() {
-    let limiters = limiters(2, 10);
+    let limiters = build_limiters(2, 10);
     let mut cluster = TestCluster::new(&limiters, 10, 1);
     cluster.assign_all_shares();
     cluster.nodes[1].is_alive = false;
     send_load(&mut cluster, &[0], (10, 1), 1);
     // It could still answer.
     let timed_out = cluster.request_counts.timed_out;
-    assert_eq!((cluster.admitted(1), timed_out), (5, 5));
+    assert_eq!((cluster.admitted_hits(1), timed_out), (5, 5));
     cluster.announce_members();
     send_load(&mut cluster, &[0], (10, 1), 1);
     assert_eq!(
-        (cluster.admitted(1), cluster.request_counts.timed_out),
+        (cluster.admitted_hits(1), cluster.request_counts.timed_out),
         (5, timed_out)
     );
     assert!(cluster.request_counts.denied >= 9, "{:?}", cluster.request_counts);
@@ -247,7 +247,7 @@ fn hand_off(
     shares_first: bool,
 ) -> Version {
     // What is in flight is finished before a node leaves: from then on it admits nothing.
-    cluster.run(25);
+    cluster.run_for_millis(25);
     let now = cluster.now(leaver);
     cluster.nodes[leaver].replication.handle_leave(now);
     let mut left = 3_000;
@@ -293,7 +293,7 @@ fn hand_off(
 fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
     for shares_first in [false, true] {
         for seed in 0..20 {
-            let limiters = limiters(4, 40);
+            let limiters = build_limiters(4, 40);
             let mut cluster = TestCluster::new(&limiters, 40, seed);
             cluster.assign_all_shares();
             cluster.faults = Faults {
@@ -304,20 +304,20 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
             // Some of it with transfers, some without, and a key that nobody touches before all have left.
             for _ in 0..cluster.rng.random_range(5..60) {
                 let (node, key) = (cluster.rng.random_range(0..4), cluster.rng.random_range(0..3));
-                cluster.request(node, key, 1);
+                cluster.submit_request(node, key, 1);
                 cluster.step();
             }
             // A grant to the leaver is under way when it goes.
             cluster.cut_links = vec![(1, 0)];
             for _ in 0..12 {
-                cluster.request(0, 4, 1);
+                cluster.submit_request(0, 4, 1);
                 cluster.step();
             }
             cluster.cut_links.clear();
             let last = hand_off(&mut cluster, 0, 2, &[], shares_first);
             for _ in 0..20 {
                 let key = cluster.rng.random_range(0..5);
-                cluster.request(2, key, 1);
+                cluster.submit_request(2, key, 1);
                 cluster.step();
             }
             hand_off(&mut cluster, 2, 1, &[(0, last)], shares_first);
@@ -325,11 +325,11 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
             for key in 0..6 {
                 for _ in 0..60 {
                     let node = [1, 3][cluster.rng.random_range(0..2)];
-                    cluster.request(node, key, 1);
-                    cluster.run(2);
+                    cluster.submit_request(node, key, 1);
+                    cluster.run_for_millis(2);
                 }
                 assert_eq!(
-                    cluster.admitted(key),
+                    cluster.admitted_hits(key),
                     40,
                     "key {key}, seed {seed}: {:?}",
                     cluster.request_counts
@@ -341,13 +341,13 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
 
 #[test]
 fn a_leaver_grants_nothing_and_asks_nobody() {
-    let limiters = limiters(2, 20);
+    let limiters = build_limiters(2, 20);
     let mut cluster = TestCluster::new(&limiters, 20, 1);
     cluster.assign_all_shares();
     let now = cluster.now(1);
     cluster.nodes[1].replication.handle_leave(now);
     send_load(&mut cluster, &[0, 1], (60, 1), 1);
-    assert_eq!(cluster.admitted(1), 20);
+    assert_eq!(cluster.admitted_hits(1), 20);
     let stats = cluster.nodes[1].replication.transfer_stats();
     assert_eq!((stats.granted, stats.asks), (0, 0));
     assert_eq!(
@@ -358,7 +358,7 @@ fn a_leaver_grants_nothing_and_asks_nobody() {
 
 #[test]
 fn where_a_peer_speaks_no_version_that_moves_rights_each_spends_its_share() {
-    let limiters = limiters(3, 30);
+    let limiters = build_limiters(3, 30);
     let mut cluster = TestCluster::new(&limiters, 30, 1);
     cluster.assign_all_shares();
     for node in &mut cluster.nodes {
@@ -367,8 +367,8 @@ fn where_a_peer_speaks_no_version_that_moves_rights_each_spends_its_share() {
     send_load(&mut cluster, &[0], (30, 1), 1);
     assert_eq!(
         (
-            cluster.admitted(1),
-            cluster.token_requests(),
+            cluster.admitted_hits(1),
+            cluster.token_request_count(),
             cluster.request_counts.timed_out
         ),
         (10, 0, 0)
@@ -377,7 +377,7 @@ fn where_a_peer_speaks_no_version_that_moves_rights_each_spends_its_share() {
         node.replication.set_frame_version(FRAME_VERSION_TOKENS);
     }
     send_load(&mut cluster, &[0], (30, 1), 1);
-    assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.request_counts);
+    assert_eq!(cluster.admitted_hits(1), 30, "{:?}", cluster.request_counts);
 }
 
 /// Returns a frame in which `requester` requests tokens for a key from the first node.
@@ -402,7 +402,7 @@ fn request_frame(cluster: &TestCluster<'_>, requester: &ReplicaId, key: u128, wi
     })
 }
 
-fn replies(core: &mut Replication) -> Vec<TokenReply> {
+fn drain_token_replies(core: &mut Replication) -> Vec<TokenReply> {
     let sent = std::iter::from_fn(|| core.poll_transmit());
     let bodies = sent.map(|transmit| codec::decode(&transmit.payload).unwrap().body);
     let transfers = bodies.flat_map(|body| match body {
@@ -419,7 +419,7 @@ fn replies(core: &mut Replication) -> Vec<TokenReply> {
 
 #[test]
 fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
-    let limiters = limiters(1, 1_000);
+    let limiters = build_limiters(1, 1_000);
     let mut cluster = TestCluster::new(&limiters, 1_000, 1);
     cluster.assign_all_shares();
     let askers: Vec<ReplicaId> = (0..20)
@@ -443,7 +443,7 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
     for frame in frames.iter().chain(&frames) {
         core.handle_datagram(frame, now).unwrap();
     }
-    let replies = replies(core);
+    let replies = drain_token_replies(core);
     assert_eq!(replies.iter().filter(|answer| answer.granted == 1).count(), 32);
     assert_eq!(
         replies
@@ -465,12 +465,12 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
         _ => Vec::new(),
     });
     let grants: Vec<_> = rows.map(|row| (row.count, row.grants.len())).collect();
-    assert_eq!(grants, [(16, codec::GRANTS_MAX)]);
+    assert_eq!(grants, [(16, codec::GRANTS_PER_ROW_MAX)]);
 }
 
 #[test]
 fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_many() {
-    let limiters = limiters(1, 1_000);
+    let limiters = build_limiters(1, 1_000);
     let mut cluster = TestCluster::new(&limiters, 1_000, 1);
     cluster.assign_all_shares();
     let requester = ReplicaId {
@@ -491,8 +491,8 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
         ),
         (
             Window {
-                start: START.minus(minute),
-                end: START,
+                start: WINDOW_START.minus(minute),
+                end: WINDOW_START,
             },
             true,
         ),
@@ -500,7 +500,7 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
         let frame = request_frame(&cluster, &requester, 1, window);
         let core = &mut cluster.nodes[0].replication;
         core.handle_datagram(&frame, now).unwrap();
-        assert_eq!(replies(core), [TokenReply { granted: 0, empty }]);
+        assert_eq!(drain_token_replies(core), [TokenReply { granted: 0, empty }]);
         assert_eq!(core.transfer_stats().rows, 0);
     }
     let capacity = cluster.limiter(0).counters().capacity();
@@ -514,7 +514,7 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
 
 #[test]
 fn a_row_and_all_that_is_known_of_its_transfers_go_together() {
-    let limiters = limiters(3, 9);
+    let limiters = build_limiters(3, 9);
     let mut cluster = TestCluster::new(&limiters, 9, 1);
     cluster.assign_all_shares();
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
@@ -525,22 +525,22 @@ fn a_row_and_all_that_is_known_of_its_transfers_go_together() {
         .sum();
     assert_eq!(total, 3);
     cluster.elapsed += Duration::from_secs(71);
-    cluster.run(200);
+    cluster.run_for_millis(200);
     for node in &cluster.nodes {
         let stats = node.replication.transfer_stats();
         assert_eq!((stats.rows, stats.exhausted), (0, 0));
-        assert!(!node.replication.has_transfers_under_way());
+        assert!(!node.replication.has_pending_token_transfers());
     }
 }
 
 #[test]
 fn what_decisions_see_of_peers_adds_up_to_what_the_cluster_admitted() {
-    let limiters = limiters(3, 300);
+    let limiters = build_limiters(3, 300);
     let mut cluster = TestCluster::new(&limiters, 300, 1);
     cluster.assign_all_shares();
     send_load(&mut cluster, &[0], (180, 1), 1);
     send_load(&mut cluster, &[1, 2], (60, 1), 1);
-    cluster.run(400);
+    cluster.run_for_millis(400);
     assert!(
         cluster
             .nodes

@@ -8,28 +8,28 @@ use weir_rules::UnixMillis;
 
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::{Balance, PoolShape};
-use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolReport};
+use crate::lease::pool::message::{PoolReport, REPORTED_IDLE_MILLIS_MAX};
 
 /// The state of one node in a pool's ledger: its last report, and the grants made since.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct LedgerEntry {
     pub(crate) node: OriginIndex,
     pub(crate) report: PoolReport,
-    pub(crate) granted: u64,
+    pub(crate) granted_total: u64,
     /// The final costs, the holds and the refunds of the node that the bucket has accounted for.
     pub(crate) charged_tokens: i64,
-    pub(crate) holds: u64,
+    pub(crate) held_tokens: u64,
     pub(crate) refunded: u64,
     /// When the node last spent a token.
-    pub(crate) spent_at: UnixMillis,
+    pub(crate) last_spent_at: UnixMillis,
     /// The unmet demand from before the current recall round, and the serial number of the report that contained it.
-    pub(crate) overdue_demand: u64,
-    pub(crate) overdue_serial: u64,
-    /// The `PoolGrant::denied_before` of the next grant; zero once it has been sent.
+    pub(crate) demand_before_recall: u64,
+    pub(crate) serial_before_recall: u64,
+    /// The `PoolGrant::deny_before_serial` of the next grant; zero once it has been sent.
     pub(crate) deny_before_serial: u64,
     pub(crate) needs_reply: bool,
     /// Whether the node may have returned to its implicit lease.
-    pub(crate) is_account_closed: bool,
+    pub(crate) is_lease_closed: bool,
     /// Whether the node may have used another arbiter since its report.
     pub(crate) is_report_stale: bool,
     pub(crate) reported_at: Duration,
@@ -50,77 +50,84 @@ impl LedgerEntry {
     pub(crate) fn set_report(&mut self, report: &PoolReport) {
         if report.term != self.report.term || report.term == 0 {
             // A slow node can start several terms before it reads that its costs are charged.
-            let repeats = (report.used, report.charged) == (self.report.used, self.report.charged);
-            let is_charged = repeats && report.idle_millis >= IDLE_MILLIS_MAX && self.report.term > 0;
+            let repeats = (report.used_capacity, report.charged_tokens)
+                == (self.report.used_capacity, self.report.charged_tokens);
+            let is_charged =
+                repeats && report.idle_millis >= REPORTED_IDLE_MILLIS_MAX && self.report.term > 0;
             self.charged_tokens = if is_charged {
                 self.charged_tokens
             } else {
-                report.charged
+                report.charged_tokens
             };
-            (self.granted, self.overdue_demand, self.refunded) = (0, 0, report.refunds.refunded);
+            (self.granted_total, self.demand_before_recall, self.refunded) =
+                (0, 0, report.token_holds.refunded);
         }
         self.report = *report;
-        self.granted = self.granted.max(report.granted);
-        self.overdue_demand = self.overdue_demand.min(self.unmet_demand());
+        self.granted_total = self.granted_total.max(report.granted_total);
+        self.demand_before_recall = self.demand_before_recall.min(self.unmet_demand());
         (
             self.needs_reply,
-            self.is_account_closed,
+            self.is_lease_closed,
             self.may_hold_implicit_lease,
         ) = (report.term > 0, false, false);
     }
 
     /// Applies the new holds and final costs of the node to a bucket. The ledger then refunds the holds that are no longer open.
-    pub(crate) fn update_balance(&mut self, balance: &mut Balance, shape: PoolShape) {
+    pub(crate) fn charge_reported_usage(&mut self, balance: &mut Balance, shape: PoolShape) {
         if !shape.is_bucket() {
             return;
         }
         // A reset makes `uncharged` negative.
         let uncharged = self.report.spent().wrapping_sub(self.charged_tokens);
-        let refunds = self.report.refunds;
+        let refunds = self.report.token_holds;
         let spent = uncharged.max(0).cast_unsigned();
-        let holds = refunds.pending.saturating_add(self.covered_demand());
+        let holds = refunds.pending.saturating_add(self.demand_covered_by_grants());
         let ended = spent.saturating_add(refunds.refunded.saturating_sub(self.refunded));
-        balance.hold(shape, holds.saturating_add(ended).saturating_sub(self.holds));
-        balance.commit(shape, spent);
+        balance.hold_tokens(
+            shape,
+            holds.saturating_add(ended).saturating_sub(self.held_tokens),
+        );
+        balance.commit_held_tokens(shape, spent);
         // A new arbiter charges costs late. Without a reply, the node would report the same costs to the next ledger.
         self.needs_reply |= uncharged != 0 && self.report.term > 0;
         balance.charge(shape, uncharged.min(0));
-        (self.charged_tokens, self.holds, self.refunded) = (self.report.spent(), holds, refunds.refunded);
+        (self.charged_tokens, self.held_tokens, self.refunded) =
+            (self.report.spent(), holds, refunds.refunded);
     }
 
     /// Returns the grants that the node had not received when it reported.
     fn grants_in_transit(&self) -> u64 {
-        self.granted - self.report.granted
+        self.granted_total - self.report.granted_total
     }
 
     /// Returns the part of the grants in transit that waiting requests will use.
-    fn covered_demand(&self) -> u64 {
+    fn demand_covered_by_grants(&self) -> u64 {
         let (in_transit, report) = (self.grants_in_transit(), &self.report);
-        if in_transit < report.next_cost {
+        if in_transit < report.next_waiter_cost {
             // The node returns a grant that covers only part of a request, so the next grant must cover the whole cost.
             0
         } else if in_transit >= report.demand || report.has_mixed_costs {
             in_transit.min(report.demand)
         } else {
-            in_transit - in_transit % report.next_cost.max(1)
+            in_transit - in_transit % report.next_waiter_cost.max(1)
         }
     }
 
     pub(crate) fn unmet_demand(&self) -> u64 {
-        self.report.demand - self.covered_demand()
+        self.report.demand - self.demand_covered_by_grants()
     }
 
     pub(crate) fn unused_lease(&self) -> u64 {
         self.report
-            .unused
-            .saturating_add(self.grants_in_transit() - self.covered_demand())
+            .unused_lease
+            .saturating_add(self.grants_in_transit() - self.demand_covered_by_grants())
     }
 
     pub(crate) fn slots(&self, shape: PoolShape) -> u64 {
         if shape.is_bucket() {
             return 0;
         }
-        u64::try_from(self.report.used).unwrap_or(0) + self.covered_demand()
+        u64::try_from(self.report.used_capacity).unwrap_or(0) + self.demand_covered_by_grants()
     }
 
     pub(crate) fn needs_decision(&self) -> bool {
@@ -129,11 +136,11 @@ impl LedgerEntry {
 
     /// Returns the unmet cost of the node's requests in the rule's queue.
     pub(crate) fn queued_cost(&self) -> u64 {
-        self.unmet_demand() * u64::from(self.report.has_queued)
+        self.unmet_demand() * u64::from(self.report.has_queued_requests)
     }
 
     pub(crate) fn smallest_grant(&self) -> u64 {
-        self.report.next_cost.min(self.unmet_demand()).max(1)
+        self.report.next_waiter_cost.min(self.unmet_demand()).max(1)
     }
 
     /// Returns how much of `wanted` to grant from `free`: whole requests if their costs are known. Otherwise the node would
@@ -144,7 +151,7 @@ impl LedgerEntry {
             wanted
         } else if !self.report.has_mixed_costs {
             free - free % cost
-        } else if cost <= free && (is_final || self.report.has_queued) {
+        } else if cost <= free && (is_final || self.report.has_queued_requests) {
             free
         } else {
             0
@@ -152,21 +159,21 @@ impl LedgerEntry {
     }
 
     pub(crate) fn grant(&mut self, amount: u64) {
-        self.granted = self.granted.saturating_add(amount);
-        self.overdue_demand = self.overdue_demand.saturating_sub(amount);
+        self.granted_total = self.granted_total.saturating_add(amount);
+        self.demand_before_recall = self.demand_before_recall.saturating_sub(amount);
         self.needs_reply = true;
     }
 
     /// Denies `amount` of the demand, up to the report `serial`.
-    pub(crate) fn deny(&mut self, amount: u64, serial: u64) {
+    pub(crate) fn deny_demand(&mut self, amount: u64, serial: u64) {
         if amount == 0 || !self.needs_decision() {
             return;
         }
         (self.deny_before_serial, self.needs_reply) = (serial, true);
-        if !self.report.has_queued {
+        if !self.report.has_queued_requests {
             self.report.demand -= amount.min(self.unmet_demand());
         }
         self.report.needs_decision &= serial < self.report.serial;
-        self.overdue_demand = 0;
+        self.demand_before_recall = 0;
     }
 }

@@ -48,8 +48,8 @@ pub(crate) struct PoolLedger {
     pub(crate) queued_cost: u64,
     /// Whether another arbiter may have served this key recently.
     had_other_arbiter: bool,
-    round: Option<RecallRound>,
-    next_round_at: Duration,
+    recall_round: Option<RecallRound>,
+    next_recall_round_at: Duration,
     contended_until: Duration,
     /// Whether a recall round has ended in the current period of contention.
     has_finished_recall: bool,
@@ -57,7 +57,7 @@ pub(crate) struct PoolLedger {
 
 /// The cluster as the arbiter of a pool sees it.
 #[derive(Clone, Copy)]
-pub(crate) struct PoolCluster<'a> {
+pub(crate) struct ArbiterClusterView<'a> {
     pub(crate) cluster: Cluster<'a>,
     /// The nodes that do not answer, but whose requests may still hold slots.
     pub(crate) suspects: &'a [OriginIndex],
@@ -75,18 +75,20 @@ impl PoolLedger {
     }
 
     /// Marks all reports as stale, because another arbiter may have served this key since.
-    pub(crate) fn take_over(&mut self) {
+    pub(crate) fn mark_reports_stale(&mut self) {
         self.had_other_arbiter = true;
         self.entries
             .iter_mut()
             .for_each(|entry| entry.is_report_stale = true);
-        if self.round.take().is_some() {
-            self.entries.iter_mut().for_each(|entry| entry.overdue_demand = 0);
+        if self.recall_round.take().is_some() {
+            self.entries
+                .iter_mut()
+                .for_each(|entry| entry.demand_before_recall = 0);
         }
     }
 
     pub(crate) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
-        let at = self.position(node).unwrap_or_else(|at| {
+        let at = self.entry_index(node).unwrap_or_else(|at| {
             self.entries.insert(at, LedgerEntry::new(node));
             at
         });
@@ -101,13 +103,17 @@ impl PoolLedger {
         }
         entry.set_report(report);
         entry.reported_at = now.monotonic;
-        entry.spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
+        entry.last_spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
         // The register can lack the last costs under the previous arbiter. Later reports only repeat this ledger's level.
         if std::mem::take(&mut entry.is_report_stale) && self.had_other_arbiter && report.shape == self.shape
         {
             // The previous arbiter has used the refill since then for the costs of other nodes.
-            entry.spent_at = now.wall;
-            let uncharged = report.spent().wrapping_sub(report.charged).max(0).cast_unsigned();
+            entry.last_spent_at = now.wall;
+            let uncharged = report
+                .spent()
+                .wrapping_sub(report.charged_tokens)
+                .max(0)
+                .cast_unsigned();
             self.balance
                 .lower_to(self.shape, report.nanos_to_full, uncharged, now.wall);
         }
@@ -117,32 +123,32 @@ impl PoolLedger {
     }
 
     /// Removes a departed `node`, with its slots and holds.
-    pub(crate) fn forget(&mut self, node: OriginIndex) {
+    pub(crate) fn remove_node(&mut self, node: OriginIndex) {
         self.entries.retain(|entry| entry.node != node);
         self.waiting_nodes.retain(|queued| *queued != node);
     }
 
     /// Grants, recalls and denies leases. Returns when it must be called again.
-    pub(crate) fn allocate(
+    pub(crate) fn allocate_leases(
         &mut self,
-        mut view: PoolCluster<'_>,
+        mut view: ArbiterClusterView<'_>,
         now: Now,
         messages: &mut Messages,
     ) -> Option<Duration> {
         // A single lagging node is normally the previous arbiter, whose standby knows its slots. Several must be polled.
-        let lagging = view.cluster.lagging;
+        let lagging = view.cluster.lagging_nodes;
         if !self.shape.is_bucket()
             && lagging.len() > 1
             && lagging.iter().any(|node| self.has_unknown_usage(*node))
         {
-            view.cluster.lagging = &[];
+            view.cluster.lagging_nodes = &[];
         }
         self.update_balance(view.cluster, now.wall);
-        self.mark_quiet_nodes(view.cluster, now.monotonic);
+        self.mark_possible_implicit_leases(view.cluster, now.monotonic);
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
         let (mut free, is_overcommitted) = self.unleased_capacity(view);
         let is_final = is_round_over || !self.has_unused_leases(view.cluster);
-        self.serve(&mut free, is_final, view.cluster);
+        self.serve_waiting_nodes(&mut free, is_final, view.cluster);
         if !self.waiting_nodes.is_empty() || is_overcommitted {
             self.contended_until = now.monotonic + CONTENTION_PERIOD;
         }
@@ -153,12 +159,12 @@ impl PoolLedger {
         self.has_finished_recall &= is_contended;
         self.deny_without_recall(view.cluster);
         let wants_round = self.needs_recall_round(view.cluster, is_overcommitted, now.monotonic);
-        if wants_round && now.monotonic >= self.next_round_at {
+        if wants_round && now.monotonic >= self.next_recall_round_at {
             self.start_round(view.cluster, now.monotonic, messages);
         }
         let may_keep = !is_contended
-            && self.round.is_none()
-            && self.balance.has_headroom(self.shape, view.cluster.nodes);
+            && self.recall_round.is_none()
+            && self.balance.has_headroom(self.shape, view.cluster.node_count);
         let queued_costs = self.entries.iter().map(LedgerEntry::queued_cost);
         self.queued_cost = queued_costs.fold(0, u64::saturating_add);
         self.send_grants(free, may_keep, view.cluster, messages);
@@ -172,19 +178,21 @@ impl PoolLedger {
         if !self.any_usage_unknown(cluster) {
             for entry in &mut self.entries {
                 // Tokens that were spent a while ago have partly been refilled.
-                self.balance.refill_until(shape, queued, entry.spent_at.min(now));
-                entry.update_balance(&mut self.balance, shape);
+                self.balance
+                    .refill_until(shape, queued, entry.last_spent_at.min(now));
+                entry.charge_reported_usage(&mut self.balance, shape);
             }
         }
-        let open = self.entries.iter().map(|entry| entry.holds);
-        self.balance.cap_holds(shape, open.fold(0, u64::saturating_add));
+        let open = self.entries.iter().map(|entry| entry.held_tokens);
+        self.balance
+            .cap_held_tokens(shape, open.fold(0, u64::saturating_add));
         self.balance.refill(shape, queued, now);
     }
 
     /// Marks the nodes that have not reported recently as possibly holding an implicit lease. Only nodes that the next recall
     /// round waits for are marked, so the assumed lease causes no denial.
-    fn mark_quiet_nodes(&mut self, cluster: Cluster<'_>, now: Duration) {
-        if self.round.is_some() {
+    fn mark_possible_implicit_leases(&mut self, cluster: Cluster<'_>, now: Duration) {
+        if self.recall_round.is_some() {
             return;
         }
         for entry in &mut self.entries {
@@ -207,9 +215,9 @@ impl PoolLedger {
     }
 
     /// Returns the slots or tokens that no node has leased, and whether the leases exceed the pool.
-    fn unleased_capacity(&self, view: PoolCluster<'_>) -> (u64, bool) {
+    fn unleased_capacity(&self, view: ArbiterClusterView<'_>) -> (u64, bool) {
         let size = if self.shape.is_bucket() {
-            self.balance.tokens(self.shape)
+            self.balance.available_tokens(self.shape)
         } else {
             self.shape.capacity
         };
@@ -222,9 +230,9 @@ impl PoolLedger {
         (free, leased > size)
     }
 
-    fn total_leased(&self, view: PoolCluster<'_>) -> u64 {
+    fn total_leased(&self, view: ArbiterClusterView<'_>) -> u64 {
         let cluster = view.cluster;
-        let implicit = size::implicit_lease(self.shape.capacity, cluster.nodes);
+        let implicit = size::implicit_lease(self.shape.capacity, cluster.node_count);
         let lease = |&node: &OriginIndex| {
             let has_no_report =
                 self.has_unknown_usage(node) || self.shape.is_bucket() && view.suspects.contains(&node);
@@ -234,7 +242,7 @@ impl PoolLedger {
             let known_as_standby = (view.standby_slots)(node) * u64::from(has_no_report);
             (self.lease_of(node, cluster) - written_off).max(known_as_standby)
         };
-        let nodes = cluster.reachable.iter().chain(view.suspects);
+        let nodes = cluster.reachable_nodes.iter().chain(view.suspects);
         nodes.map(lease).fold(0, u64::saturating_add)
     }
 
@@ -257,9 +265,9 @@ impl PoolLedger {
     }
 
     fn unused_lease_of(&self, node: OriginIndex, cluster: Cluster<'_>) -> u64 {
-        let implicit = size::implicit_lease(self.shape.capacity, cluster.nodes);
+        let implicit = size::implicit_lease(self.shape.capacity, cluster.node_count);
         match self.entry(node) {
-            Some(entry) if entry.is_account_closed => entry.unused_lease().max(implicit),
+            Some(entry) if entry.is_lease_closed => entry.unused_lease().max(implicit),
             Some(entry) if entry.may_hold_implicit_lease => {
                 let rest = implicit.saturating_sub(entry.slots(self.shape));
                 entry.unused_lease().max(rest)
@@ -271,19 +279,20 @@ impl PoolLedger {
 
     /// Serves the waiting requests from the `free` slots or tokens, round robin by node, starting with those from before the
     /// recall round.
-    fn serve(&mut self, free: &mut u64, is_final: bool, cluster: Cluster<'_>) {
+    fn serve_waiting_nodes(&mut self, free: &mut u64, is_final: bool, cluster: Cluster<'_>) {
         for is_overdue in [true, false] {
             let mut skipped = 0;
             while let Some(&node) = self.waiting_nodes.get(skipped) {
-                let at = self.position(node).ok().filter(|at| {
-                    self.entries[*at].unmet_demand() > 0 && cluster.reachable.binary_search(&node).is_ok()
+                let at = self.entry_index(node).ok().filter(|at| {
+                    self.entries[*at].unmet_demand() > 0
+                        && cluster.reachable_nodes.binary_search(&node).is_ok()
                 });
                 let Some(entry) = at.map(|at| &mut self.entries[at]) else {
                     self.waiting_nodes.remove(skipped);
                     continue;
                 };
                 let wanted = if is_overdue {
-                    entry.overdue_demand
+                    entry.demand_before_recall
                 } else {
                     entry.unmet_demand()
                 };
@@ -291,12 +300,12 @@ impl PoolLedger {
                 if amount > 0 {
                     *free -= amount;
                     entry.grant(amount);
-                    entry.update_balance(&mut self.balance, self.shape);
+                    entry.charge_reported_usage(&mut self.balance, self.shape);
                     self.waiting_nodes.remove(skipped);
                     self.waiting_nodes.push_back(node);
                 } else {
                     // Cheaper requests must not starve an expensive one in the rule's queue.
-                    *free *= u64::from(is_overdue || !entry.report.has_queued);
+                    *free *= u64::from(is_overdue || !entry.report.has_queued_requests);
                     skipped += 1;
                 }
             }
@@ -306,7 +315,7 @@ impl PoolLedger {
     /// Replies to the reports, and tops up the leases of their nodes while the pool has headroom.
     fn send_grants(&mut self, mut free: u64, may_keep: bool, cluster: Cluster<'_>, messages: &mut Messages) {
         let (shape, available) = (self.shape, free);
-        let implicit = size::implicit_lease(shape.capacity, cluster.nodes);
+        let implicit = size::implicit_lease(shape.capacity, cluster.node_count);
         let slots = self.entries.iter().map(|entry| entry.slots(shape));
         let slots = slots.fold(0, u64::saturating_add);
         for at in 0..self.entries.len() {
@@ -314,7 +323,7 @@ impl PoolLedger {
                 continue;
             }
             // During a round, the queues include the requests that the recalled tokens will serve.
-            let ahead = self.queued_cost_ahead(&self.entries[at]) * u64::from(self.round.is_none());
+            let ahead = self.queued_cost_ahead(&self.entries[at]) * u64::from(self.recall_round.is_none());
             let entry = &mut self.entries[at];
             let lacking = implicit.saturating_sub(entry.unused_lease());
             if may_keep && lacking <= free {
@@ -322,31 +331,36 @@ impl PoolLedger {
                 entry.grant(lacking);
             }
             entry.needs_reply = false;
-            entry.is_account_closed =
-                entry.report.is_closing && (implicit == 0 || may_keep && entry.unused_lease() >= implicit);
+            entry.is_lease_closed = entry.report.is_closing_lease
+                && (implicit == 0 || may_keep && entry.unused_lease() >= implicit);
             // Nodes apply a change of the rate at different times.
-            let [nanos_to_full, held] = self.balance.to_nanos(entry.report.shape, ahead);
+            let [nanos_to_full, held] = self.balance.deficit_and_hold_nanos(entry.report.shape, ahead);
             let grant = PoolGrant {
-                serial: entry.report.serial,
+                acknowledged_serial: entry.report.serial,
                 term: entry.report.term,
-                granted: entry.granted,
-                charged: entry.charged_tokens,
+                granted_total: entry.granted_total,
+                charged_tokens: entry.charged_tokens,
                 nanos_to_full,
                 used_by_others: if shape.is_bucket() {
                     held
                 } else {
                     slots.saturating_sub(entry.slots(shape))
                 },
-                denied_before: std::mem::take(&mut entry.deny_before_serial),
-                available,
-                may_keep,
-                is_closed: entry.is_account_closed,
+                deny_before_serial: std::mem::take(&mut entry.deny_before_serial),
+                available_capacity: available,
+                may_keep_unused: may_keep,
+                is_lease_closed: entry.is_lease_closed,
             };
             messages.push((entry.node, LeaseMessage::PoolGrant(grant)));
         }
     }
 
-    fn next_timeout(&self, wants_round: bool, view: PoolCluster<'_>, now: Duration) -> Option<Duration> {
+    fn next_timeout(
+        &self,
+        wants_round: bool,
+        view: ArbiterClusterView<'_>,
+        now: Duration,
+    ) -> Option<Duration> {
         let mut waiting = self.waiting_nodes.iter().filter_map(|node| self.entry(*node));
         let first = waiting.find(|entry| self.shape.is_bucket() && entry.queued_cost() > 0);
         let refill = first.map(|first| {
@@ -356,27 +370,26 @@ impl PoolLedger {
         });
         let audit = self
             .next_holder_poll()
-            .filter(|_| self.round.is_none() && !wants_round);
+            .filter(|_| self.recall_round.is_none() && !wants_round);
         let timers = [self.round_timeout(wants_round), refill, audit];
         timers.into_iter().flatten().min()
     }
 
     /// Returns when to poll the nodes that have holds or may have slots. The ledger lasts while there are any.
     fn next_holder_poll(&self) -> Option<Duration> {
-        let may_have_slots = |entry: &LedgerEntry| {
-            !self.shape.is_bucket() && !entry.is_account_closed && entry.report.term > 0
-        };
+        let may_have_slots =
+            |entry: &LedgerEntry| !self.shape.is_bucket() && !entry.is_lease_closed && entry.report.term > 0;
         let entries = self.entries.iter();
-        let open = entries.filter(|entry| entry.holds > 0 || may_have_slots(entry));
+        let open = entries.filter(|entry| entry.held_tokens > 0 || may_have_slots(entry));
         let oldest = open.map(|entry| entry.reported_at).min()?;
-        Some(oldest.max(self.next_round_at) + HOLDER_POLL_INTERVAL)
+        Some(oldest.max(self.next_recall_round_at) + HOLDER_POLL_INTERVAL)
     }
 
-    fn position(&self, node: OriginIndex) -> Result<usize, usize> {
+    fn entry_index(&self, node: OriginIndex) -> Result<usize, usize> {
         self.entries.binary_search_by_key(&node, |entry| entry.node)
     }
 
     fn entry(&self, node: OriginIndex) -> Option<&LedgerEntry> {
-        self.position(node).ok().map(|at| &self.entries[at])
+        self.entry_index(node).ok().map(|at| &self.entries[at])
     }
 }

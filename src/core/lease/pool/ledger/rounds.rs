@@ -31,11 +31,11 @@ impl PoolLedger {
         if !self.shape.is_bucket() || self.waiting_nodes.is_empty() {
             return;
         }
-        let tokens = self.balance.tokens(self.shape);
+        let tokens = self.balance.available_tokens(self.shape);
         let has_holders = self.has_unused_leases(cluster) || self.any_usage_unknown(cluster);
         for entry in &mut self.entries {
-            if !has_holders || tokens < entry.report.next_cost {
-                entry.deny(entry.unmet_demand(), entry.report.serial);
+            if !has_holders || tokens < entry.report.next_waiter_cost {
+                entry.deny_demand(entry.unmet_demand(), entry.report.serial);
             }
         }
     }
@@ -56,7 +56,7 @@ impl PoolLedger {
         let has_stale_slots = !self.shape.is_bucket()
             && (is_short && !self.has_finished_recall
                 || self.entries.iter().any(LedgerEntry::needs_decision));
-        self.round.is_none()
+        self.recall_round.is_none()
             && (has_stale_slots
                 || self.next_holder_poll().is_some_and(|at| at <= now)
                 || is_short && (self.has_unused_leases(cluster) || self.any_usage_unknown(cluster)))
@@ -64,33 +64,33 @@ impl PoolLedger {
 
     pub(super) fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
         for entry in &mut self.entries {
-            entry.overdue_demand = if entry.needs_decision() {
+            entry.demand_before_recall = if entry.needs_decision() {
                 entry.unmet_demand()
             } else {
                 0
             };
-            entry.overdue_serial = entry.report.serial;
+            entry.serial_before_recall = entry.report.serial;
         }
         let holds = |node: &OriginIndex| {
-            let has_holds = self.entry(*node).is_some_and(|entry| entry.holds > 0);
+            let has_holds = self.entry(*node).is_some_and(|entry| entry.held_tokens > 0);
             has_holds || self.lease_of(*node, cluster) > 0 || self.has_unknown_usage(*node)
         };
         let id = u64::try_from(now.as_micros())
             .unwrap_or(u64::MAX)
-            .max(self.last_round() + 1);
-        self.round = Some(RecallRound {
+            .max(self.highest_reported_round_id() + 1);
+        self.recall_round = Some(RecallRound {
             id,
             pending_nodes: cluster.responsive().filter(holds).collect(),
             attempts: 0,
             retry_at: now,
         });
-        self.next_round_at = now + RECALL_ROUND_INTERVAL;
+        self.next_recall_round_at = now + RECALL_ROUND_INTERVAL;
         self.send_recalls(cluster, now, messages);
     }
 
     /// Returns the highest round ID that a node has reported. IDs are times, and two rounds can start in one microsecond.
-    fn last_round(&self) -> u64 {
-        let rounds = self.entries.iter().map(|entry| entry.report.round);
+    fn highest_reported_round_id(&self) -> u64 {
+        let rounds = self.entries.iter().map(|entry| entry.report.recall_round);
         rounds.max().unwrap_or(0).min(u64::MAX - 1)
     }
 
@@ -101,23 +101,23 @@ impl PoolLedger {
         now: Duration,
         messages: &mut Messages,
     ) -> bool {
-        let Some(mut round) = self.round.take() else {
+        let Some(mut round) = self.recall_round.take() else {
             return false;
         };
         round.pending_nodes.retain(|node| {
-            let answered = self.entry(*node).map(|entry| entry.report.round);
+            let answered = self.entry(*node).map(|entry| entry.report.recall_round);
             answered != Some(round.id) && cluster.is_responsive(*node)
         });
         let is_over = round.pending_nodes.is_empty();
         if !is_over {
-            self.round = Some(round);
+            self.recall_round = Some(round);
             self.send_recalls(cluster, now, messages);
         }
         is_over
     }
 
     fn send_recalls(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
-        let Some(round) = &mut self.round else {
+        let Some(round) = &mut self.recall_round else {
             return;
         };
         let retry_at = now + backoff(cluster.retry_interval, round.attempts);
@@ -141,21 +141,21 @@ impl PoolLedger {
         let is_conclusive = (self.has_finished_recall || has_all_tokens) && !self.any_usage_unknown(cluster);
         self.has_finished_recall = true;
         for entry in &mut self.entries {
-            let overdue = std::mem::take(&mut entry.overdue_demand);
+            let overdue = std::mem::take(&mut entry.demand_before_recall);
             if is_conclusive {
-                entry.deny(overdue, entry.overdue_serial);
+                entry.deny_demand(overdue, entry.serial_before_recall);
             }
         }
         if !is_conclusive {
-            self.next_round_at = now;
+            self.next_recall_round_at = now;
         }
     }
 
     /// Returns when the current round repeats its recalls, or the next one may start.
     pub(super) fn round_timeout(&self, wants_round: bool) -> Option<Duration> {
-        match &self.round {
+        match &self.recall_round {
             Some(round) => Some(round.retry_at),
-            None => wants_round.then_some(self.next_round_at),
+            None => wants_round.then_some(self.next_recall_round_at),
         }
     }
 }

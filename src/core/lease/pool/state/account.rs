@@ -5,37 +5,37 @@ use std::time::Duration;
 use weir_rules::UnixMillis;
 
 use super::{Pool, PoolSharing, ReportUrgency};
-use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolGrant, PoolReport};
+use crate::lease::pool::message::{PoolGrant, PoolReport, REPORTED_IDLE_MILLIS_MAX};
 use crate::lease::window::size;
 
 /// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
-const ACCOUNT_CLOSE_INTERVAL: Duration = Duration::from_secs(5);
+const LEASE_CLOSE_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The holder's state of an explicit lease from the arbiter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct PoolAccount {
+pub(super) struct HeldPoolLease {
     /// The serial number of the account's first report; zero before that.
     term: u64,
-    unused: u64,
-    granted: u64,
+    unused_lease: u64,
+    granted_total: u64,
     may_keep_unused: bool,
     recall_round: u64,
     /// The serial numbers of the newest report, and of the newest that was answered.
-    sent_serial: u64,
+    last_report_serial: u64,
     acknowledged_serial: u64,
 }
 
-impl PoolAccount {
+impl HeldPoolLease {
     pub(super) fn new(unused: u64) -> Self {
         Self {
-            unused,
+            unused_lease: unused,
             may_keep_unused: true,
             ..Self::default()
         }
     }
 
-    pub(super) fn unused(&self) -> u64 {
-        self.unused
+    pub(super) fn unused_lease(&self) -> u64 {
+        self.unused_lease
     }
 
     pub(super) fn may_keep_unused(&self) -> bool {
@@ -43,20 +43,20 @@ impl PoolAccount {
     }
 
     pub(super) fn consume(&mut self, amount: u64) {
-        self.unused = self.unused.saturating_sub(amount);
+        self.unused_lease = self.unused_lease.saturating_sub(amount);
     }
 
     /// Takes back slots that requests have released. Returns false if they go to the arbiter instead.
-    pub(super) fn release(&mut self, slots: u64) -> bool {
+    pub(super) fn try_keep_released_slots(&mut self, slots: u64) -> bool {
         let kept = if self.may_keep_unused { slots } else { 0 };
-        self.unused = self.unused.saturating_add(kept);
+        self.unused_lease = self.unused_lease.saturating_add(kept);
         self.may_keep_unused
     }
 }
 
 impl Pool {
-    pub(crate) fn has_account(&self) -> bool {
-        self.account.is_some()
+    pub(crate) fn has_held_lease(&self) -> bool {
+        self.held_lease.is_some()
     }
 
     /// Returns whether the pool must be reported to the arbiter now. Nonurgent reports count only if `is_tick`.
@@ -71,83 +71,90 @@ impl Pool {
 
     /// Returns whether no decision depends on a report: the pool is idle, or all waiters are queued and known to the arbiter.
     pub(crate) fn can_delay_reports(&self) -> bool {
-        let is_idle = !self.is_in_use() && self.account.as_ref().is_some_and(PoolAccount::may_keep_unused);
-        is_idle || self.is_acknowledged() && self.waiters.queued_count() == self.waiters.len()
+        let is_idle = !self.is_in_use()
+            && self
+                .held_lease
+                .as_ref()
+                .is_some_and(HeldPoolLease::may_keep_unused);
+        is_idle || self.is_acknowledged() && self.waiters.rule_queue_len() == self.waiters.len()
     }
 
     /// Returns the slots that this node may be using, or the tokens that its running requests hold, if they exceed the implicit lease.
     pub(crate) fn slots_over_implicit_lease(&self, sharing: PoolSharing) -> Option<u64> {
         // A slow arbiter may also stall before it reports the tokens that it has granted to itself.
-        let is_at_risk = self.has_holds || self.refunds.pending > self.shape.report_threshold();
-        let unused = self.account.as_ref()?.unused;
+        let is_at_risk = self.has_holds || self.token_holds.pending > self.shape.unreported_tokens_max();
+        let unused = self.held_lease.as_ref()?.unused_lease;
         let amount = if self.shape.is_bucket() {
-            self.refunds.pending * u64::from(is_at_risk)
+            self.token_holds.pending * u64::from(is_at_risk)
         } else {
             self.slots_used() + unused
         };
-        (amount > size::implicit_lease(self.shape.capacity, sharing.nodes)).then_some(amount)
+        (amount > size::implicit_lease(self.shape.capacity, sharing.node_count)).then_some(amount)
     }
 
     fn is_in_use(&self) -> bool {
-        self.waiters.len() > 0 || self.slots_used() > 0 || self.refunds.pending > 0
+        self.waiters.len() > 0 || self.slots_used() > 0 || self.token_holds.pending > 0
     }
 
     fn is_acknowledged(&self) -> bool {
-        let account = self.account.as_ref();
-        account.is_none_or(|account| account.acknowledged_serial >= account.sent_serial)
+        let account = self.held_lease.as_ref();
+        account.is_none_or(|account| account.acknowledged_serial >= account.last_report_serial)
     }
 
     /// Returns the delay before asking to return to the implicit lease, or `None` while the pool is in use.
-    pub(crate) fn account_close_delay(&self) -> Option<Duration> {
+    pub(crate) fn lease_close_delay(&self) -> Option<Duration> {
         let half = self.shape.capacity.div_ceil(2);
         let half_full = self.balance.wait_time(self.shape, half);
-        (!self.is_in_use()).then(|| half_full.max(ACCOUNT_CLOSE_INTERVAL))
+        (!self.is_in_use()).then(|| half_full.max(LEASE_CLOSE_RETRY_INTERVAL))
     }
 
     /// Returns the next report. If `may_close` is true and the pool is idle, it asks to return to the implicit lease.
-    pub(crate) fn report(
+    pub(crate) fn next_report(
         &mut self,
         serial: u64,
         may_close: bool,
         sharing: PoolSharing,
         now: UnixMillis,
     ) -> PoolReport {
-        self.update(self.shape, now);
+        self.advance_to(self.shape, now);
         let (has_waiters, is_bucket) = (self.waiters.len() > 0, self.shape.is_bucket());
         let is_closing = may_close && !self.is_in_use();
-        let implicit = size::implicit_lease(self.shape.capacity, sharing.nodes);
-        let account = self.open_account(sharing);
+        let implicit = size::implicit_lease(self.shape.capacity, sharing.node_count);
+        let account = self.open_held_lease(sharing);
         if has_waiters {
             // The unused remainder is too small for the first waiting request.
-            account.unused = 0;
+            account.unused_lease = 0;
         } else if is_closing || is_bucket {
-            account.unused = account.unused.min(implicit);
+            account.unused_lease = account.unused_lease.min(implicit);
         }
         if account.term == 0 {
             account.term = serial;
         }
-        account.sent_serial = serial;
+        account.last_report_serial = serial;
         let (term, round) = (account.term, account.recall_round);
-        let (unused, granted) = (account.unused, account.granted);
+        let (unused, granted) = (account.unused_lease, account.granted_total);
         self.report_urgency = ReportUrgency::Never;
         PoolReport {
             shape: self.shape,
             serial,
             term,
-            round,
-            used: self.used,
-            charged: self.charged_tokens,
-            unused,
-            granted,
-            demand: self.waiters.cost(),
-            next_cost: self.waiters.next_cost(),
-            nanos_to_full: self.balance.to_nanos(self.shape, 0)[0],
-            idle_millis: now.0.saturating_sub(self.last_spent_at.0).min(IDLE_MILLIS_MAX),
+            recall_round: round,
+            used_capacity: self.used_capacity,
+            charged_tokens: self.charged_tokens,
+            unused_lease: unused,
+            granted_total: granted,
+            demand: self.waiters.total_cost(),
+            next_waiter_cost: self.waiters.next_cost(),
+            nanos_to_full: self.balance.deficit_and_hold_nanos(self.shape, 0)[0],
+            idle_millis: now
+                .0
+                .saturating_sub(self.last_spent_at.0)
+                .min(REPORTED_IDLE_MILLIS_MAX),
             has_mixed_costs: has_waiters && self.waiters.has_mixed_costs(),
-            has_queued: self.waiters.queued_count() > 0,
-            needs_decision: self.waiters.queued_count() < self.waiters.len(),
-            is_closing,
-            refunds: self.refunds,
+            has_queued_requests: self.waiters.rule_queue_len() > 0,
+            needs_decision: self.waiters.rule_queue_len() < self.waiters.len(),
+            is_closing_lease: is_closing,
+            token_holds: self.token_holds,
         }
     }
 
@@ -159,12 +166,12 @@ impl Pool {
         balance.refill(self.shape, 0, now);
         balance.charge(self.shape, self.charged_tokens.wrapping_sub(self.spent()).min(0));
         PoolReport {
-            nanos_to_full: balance.to_nanos(self.shape, 0)[0],
+            nanos_to_full: balance.deficit_and_hold_nanos(self.shape, 0)[0],
             shape: self.shape,
             serial,
-            round,
-            unused: self.uncharged_usage().min(self.shape.capacity) * u64::from(is_bucket),
-            used: self.slots_used().cast_signed(),
+            recall_round: round,
+            unused_lease: self.uncharged_usage().min(self.shape.capacity) * u64::from(is_bucket),
+            used_capacity: self.slots_used().cast_signed(),
             ..PoolReport::default()
         }
     }
@@ -172,32 +179,36 @@ impl Pool {
     /// Applies a grant, and serves or denies waiting requests. Returns false if it belongs to another term.
     pub(crate) fn handle_grant(&mut self, grant: &PoolGrant, sharing: PoolSharing, now: UnixMillis) -> bool {
         let is_bucket = self.shape.is_bucket();
-        let implicit = size::implicit_lease(self.shape.capacity, sharing.nodes);
-        let account = self.account.as_mut();
+        let implicit = size::implicit_lease(self.shape.capacity, sharing.node_count);
+        let account = self.held_lease.as_mut();
         let Some(account) = account.filter(|account| account.term == grant.term && grant.term > 0) else {
             return false;
         };
-        let is_newest = grant.serial >= account.acknowledged_serial && grant.granted >= account.granted;
-        let is_latest = grant.serial == account.sent_serial;
-        let gained = grant.granted.saturating_sub(account.granted);
-        account.unused = account.unused.saturating_add(gained);
-        account.granted += gained;
+        let is_newest = grant.acknowledged_serial >= account.acknowledged_serial
+            && grant.granted_total >= account.granted_total;
+        let is_latest = grant.acknowledged_serial == account.last_report_serial;
+        let gained = grant.granted_total.saturating_sub(account.granted_total);
+        account.unused_lease = account.unused_lease.saturating_add(gained);
+        account.granted_total += gained;
         if is_newest {
-            (account.acknowledged_serial, account.may_keep_unused) = (grant.serial, grant.may_keep);
-            (self.charged_tokens, self.used_by_others, self.replied_at) =
-                (grant.charged, grant.used_by_others, Some(now));
+            (account.acknowledged_serial, account.may_keep_unused) =
+                (grant.acknowledged_serial, grant.may_keep_unused);
+            (self.charged_tokens, self.used_by_others, self.arbiter_replied_at) =
+                (grant.charged_tokens, grant.used_by_others, Some(now));
         }
         // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
-        let is_closed = (grant.is_closed || is_bucket && implicit == 0) && is_latest;
+        let is_closed = (grant.is_lease_closed || is_bucket && implicit == 0) && is_latest;
         let unused_max = if account.may_keep_unused { implicit } else { 0 };
-        let (unreported, used) = (self.report_urgency, self.used);
+        let (unreported, used) = (self.report_urgency, self.used_capacity);
         self.serve_fitting_waiters(sharing, now);
         // The arbiter has accounted for the requests that were served.
         self.report_urgency = unreported;
-        let mut has_denied = self.waiters.deny(grant.denied_before, grant.available);
+        let mut has_denied = self
+            .waiters
+            .deny_unaffordable_before(grant.deny_before_serial, grant.available_capacity);
         if is_bucket && is_newest {
             // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
-            let returned = self.waiters.cost() * u64::from(self.waiters.has_mixed_costs());
+            let returned = self.waiters.total_cost() * u64::from(self.waiters.has_mixed_costs());
             let outstanding = self.spent().wrapping_sub(self.charged_tokens);
             let uncharged = outstanding.max(0).cast_unsigned() + returned;
             let own_nanos = self.shape.refill_nanos(uncharged);
@@ -212,22 +223,22 @@ impl Pool {
             self.cap_unused_lease(unused_max);
         }
         self.serve_waiters(sharing, now);
-        if is_bucket && self.used != used {
+        if is_bucket && self.used_capacity != used {
             self.schedule_report(ReportUrgency::NextTick);
         }
         let has_new_head = gained > 0 && self.waiters.has_mixed_costs();
-        if self.waiters.len() > 0 && (has_new_head || has_denied || grant.denied_before > 0) {
+        if self.waiters.len() > 0 && (has_new_head || has_denied || grant.deny_before_serial > 0) {
             self.schedule_report(ReportUrgency::Now);
         }
-        let account = self.account.as_ref();
+        let account = self.held_lease.as_ref();
         if account.is_some_and(|account| !account.may_keep_unused) {
             self.cap_unused_lease(0);
         }
         if is_closed && self.report_urgency == ReportUrgency::Never && !self.is_in_use() {
-            (self.account, self.used_by_others) = (None, 0);
-            if grant.may_keep {
+            (self.held_lease, self.used_by_others) = (None, 0);
+            if grant.may_keep_unused {
                 // The bucket is not contended, and the holds of other nodes may be refunded.
-                self.replied_at = None;
+                self.arbiter_replied_at = None;
             }
         }
         true
@@ -236,22 +247,22 @@ impl Pool {
     /// Serves the waiting requests that fit. Outside the rule's queue, cheaper requests overtake one that does not fit.
     fn serve_fitting_waiters(&mut self, sharing: PoolSharing, now: UnixMillis) {
         self.serve_waiters(sharing, now);
-        let unused = self.open_account(sharing).unused;
+        let unused = self.open_held_lease(sharing).unused_lease;
         let cost = self.waiters.remove_fitting(unused);
         if cost > 0 {
-            self.open_account(sharing).consume(cost);
-            self.spend(cost, now);
+            self.open_held_lease(sharing).consume(cost);
+            self.record_usage(cost, now);
         }
     }
 
     /// Denies the queued requests that the bucket cannot serve in time. The last one also waits for the refill that goes to
     /// `others`, and earlier ones for a proportional part of it, because nodes are served round robin.
     fn deny_late_waiters(&mut self, others: Duration, now: UnixMillis) -> bool {
-        let (shape, total) = (self.shape, self.waiters.cost());
+        let (shape, total) = (self.shape, self.waiters.total_cost());
         let others = if self.has_holds { 0.0 } else { others.as_secs_f64() };
         let to_full = self.balance.without_holds().wait_time(shape, shape.capacity);
         let to_empty = to_full.as_secs_f64() - shape.fill_time().as_secs_f64();
-        let per_token = shape.period_millis as f64 / 1_000.0 / shape.rate as f64;
+        let per_token = shape.period_millis as f64 / 1_000.0 / shape.tokens_per_period as f64;
         let has_denied = self.waiters.deny_late(|waiter, ahead| {
             let part = if total > waiter.cost {
                 ahead as f64 / (total - waiter.cost) as f64
@@ -270,7 +281,7 @@ impl Pool {
     /// Returns all unused slots and tokens to the arbiter until a grant allows keeping them. `round` is set if the recall came
     /// from this node's arbiter.
     pub(crate) fn handle_recall(&mut self, round: Option<u64>, sharing: PoolSharing) {
-        let account = self.open_account(sharing);
+        let account = self.open_held_lease(sharing);
         account.may_keep_unused = false;
         if let Some(round) = round {
             account.recall_round = round;
@@ -280,23 +291,23 @@ impl Pool {
     }
 
     /// Resets the account after a change of arbiter. The grants of the previous arbiter no longer apply.
-    pub(crate) fn reset_account(&mut self) {
-        if let Some(account) = &mut self.account {
-            *account = PoolAccount::new(0);
+    pub(crate) fn reset_held_lease(&mut self) {
+        if let Some(account) = &mut self.held_lease {
+            *account = HeldPoolLease::new(0);
             self.schedule_report(ReportUrgency::Now);
         }
     }
 
     /// Adapts the pool to a new implicit lease, after the number of nodes or the limit has changed.
-    pub(crate) fn handle_membership(&mut self, sharing: PoolSharing) {
+    pub(crate) fn handle_sharing_change(&mut self, sharing: PoolSharing) {
         self.is_authoritative &= !sharing.is_shared();
         if !sharing.is_shared() {
-            (self.account, self.report_urgency) = (None, ReportUrgency::Never);
+            (self.held_lease, self.report_urgency) = (None, ReportUrgency::Never);
             self.waiters.wake_first();
         } else if self.waiters.len() > 0
-            || self.refunds.pending > 0
-            || self.account.is_none()
-                && self.slots_used() > size::implicit_lease(self.shape.capacity, sharing.nodes)
+            || self.token_holds.pending > 0
+            || self.held_lease.is_none()
+                && self.slots_used() > size::implicit_lease(self.shape.capacity, sharing.node_count)
         {
             self.report_demand(sharing);
         }
@@ -304,8 +315,12 @@ impl Pool {
 
     /// Gives the unused slots or tokens above `max` back to the arbiter.
     pub(super) fn cap_unused_lease(&mut self, max: u64) {
-        if let Some(account) = self.account.as_mut().filter(|account| account.unused > max) {
-            account.unused = max;
+        if let Some(account) = self
+            .held_lease
+            .as_mut()
+            .filter(|account| account.unused_lease > max)
+        {
+            account.unused_lease = max;
             self.schedule_report(ReportUrgency::Now);
         }
     }

@@ -10,23 +10,23 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::message::Refunds;
+use super::message::TokenHolds;
 use super::waiters::{Waiter, Waiters};
 use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::window::size;
-use account::PoolAccount;
+use account::HeldPoolLease;
 
 /// How long a node denies requests based on the arbiter's last reply for a bucket. It then asks again, because other nodes may
 /// have returned tokens. It is also the minimum retry interval of reports that no decision depends on.
-pub(crate) const REPLY_TTL: Duration = Duration::from_millis(250);
+pub(crate) const ARBITER_REPLY_TTL: Duration = Duration::from_millis(250);
 /// The maximum number of requests that wait for one key: as many as a node has connections.
-const WAITERS_MAX: usize = 1 << 16;
+const WAITERS_PER_POOL_MAX: usize = 1 << 16;
 
 /// The cluster parameters that determine how a pool is shared between nodes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PoolSharing {
     /// The number of nodes that share the pool; less than two if this node decides alone.
-    pub(crate) nodes: u64,
+    pub(crate) node_count: u64,
     /// Whether implicit leases apply. False after a membership change, until the arbiter has accounted for the new ones.
     pub(crate) has_implicit_leases: bool,
     pub(crate) round_trip: Duration,
@@ -34,7 +34,7 @@ pub(crate) struct PoolSharing {
 
 impl PoolSharing {
     pub(crate) fn is_shared(self) -> bool {
-        self.nodes > 1
+        self.node_count > 1
     }
 }
 
@@ -70,10 +70,10 @@ pub(crate) struct Pool {
     /// Whether request costs are known only with the response, so that many holds are refunded.
     pub(crate) has_holds: bool,
     /// Slots in use, or tokens that have been spent or are held.
-    used: i64,
+    used_capacity: i64,
     /// The part of the final costs that no longer needs to be reported to an arbiter.
     pub(crate) charged_tokens: i64,
-    pub(crate) refunds: Refunds,
+    pub(crate) token_holds: TokenHolds,
     pub(crate) last_spent_at: UnixMillis,
     /// The bucket's balance. With peers, an estimate: the arbiter's last reply or the register, minus tokens taken since.
     pub(crate) balance: Balance,
@@ -81,9 +81,9 @@ pub(crate) struct Pool {
     pub(crate) is_authoritative: bool,
     /// The slots in use on other nodes, according to the arbiter's last reply.
     used_by_others: u64,
-    replied_at: Option<UnixMillis>,
+    arbiter_replied_at: Option<UnixMillis>,
     /// The explicit lease; `None` under an implicit lease.
-    account: Option<PoolAccount>,
+    held_lease: Option<HeldPoolLease>,
     waiters: Waiters,
     report_urgency: ReportUrgency,
 }
@@ -97,13 +97,13 @@ impl Pool {
     }
 
     /// Brings the pool up to `now` under the current parameters of its limit.
-    pub(crate) fn update(&mut self, shape: PoolShape, now: UnixMillis) {
+    pub(crate) fn advance_to(&mut self, shape: PoolShape, now: UnixMillis) {
         self.balance.refill(self.shape, self.queued_cost(), now);
         self.resize(shape);
     }
 
     pub(crate) fn queued_cost(&self) -> u64 {
-        self.waiters.cost() * u64::from(self.waiters.queued_count() > 0)
+        self.waiters.total_cost() * u64::from(self.waiters.rule_queue_len() > 0)
     }
 
     /// Applies new parameters, which also apply to the waiting requests.
@@ -117,22 +117,22 @@ impl Pool {
         } else {
             // The estimate may come from a register that the arbiter has already converted.
             self.balance.clear();
-            self.replied_at = None;
+            self.arbiter_replied_at = None;
         }
         self.cap_unused_lease(0);
         self.waiters.deny_above_capacity(shape.capacity);
         self.waiters.wake_first();
-        if self.account.is_some() {
+        if self.held_lease.is_some() {
             self.schedule_report(ReportUrgency::Now);
         }
     }
 
     /// Grants all waiting requests, because the limit was removed or has a new ID.
-    pub(crate) fn admit_all(&mut self, now: UnixMillis) {
+    pub(crate) fn admit_all_waiters(&mut self, now: UnixMillis) {
         while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first() {
             self.waiters.remove(ticket);
-            self.spend(cost, now);
-            if self.account.is_some() {
+            self.record_usage(cost, now);
+            if self.held_lease.is_some() {
                 self.schedule_report(ReportUrgency::Now);
             }
         }
@@ -140,13 +140,15 @@ impl Pool {
 
     /// Returns whether the known level of the bucket is recent enough to deny requests.
     pub(crate) fn is_level_fresh(&self, sharing: PoolSharing, now: UnixMillis) -> bool {
-        let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < REPLY_TTL + sharing.round_trip;
-        !sharing.is_shared() || self.replied_at.is_some_and(is_recent)
+        let is_recent =
+            |at: UnixMillis| now.since(at).max(at.since(now)) < ARBITER_REPLY_TTL + sharing.round_trip;
+        !sharing.is_shared() || self.arbiter_replied_at.is_some_and(is_recent)
     }
 
     /// Returns the final costs of this node.
     pub(crate) fn spent(&self) -> i64 {
-        self.used.wrapping_sub(self.refunds.pending.cast_signed())
+        self.used_capacity
+            .wrapping_sub(self.token_holds.pending.cast_signed())
     }
 
     /// Returns the slots in use, or the tokens that the arbiter's level does not include.
@@ -156,23 +158,23 @@ impl Pool {
         } else {
             0
         };
-        u64::try_from(self.used.wrapping_sub(charged)).unwrap_or(0)
+        u64::try_from(self.used_capacity.wrapping_sub(charged)).unwrap_or(0)
     }
 
     /// Takes `cost` if no other request waits and no answer of the arbiter is needed.
     pub(crate) fn try_take(&mut self, cost: u64, sharing: PoolSharing, now: UnixMillis) -> bool {
         self.serve_waiters(sharing, now);
-        self.waiters.len() == 0 && self.take(cost, sharing, now)
+        self.waiters.len() == 0 && self.take_if_fits(cost, sharing, now)
     }
 
     /// Takes `cost` without a lease if it fits according to the arbiter's last reply, and reports it afterward.
     pub(crate) fn take_without_lease(&mut self, cost: u64, sharing: PoolSharing, now: UnixMillis) -> bool {
-        let fits = sharing.is_shared() && cost <= self.available(sharing);
+        let fits = sharing.is_shared() && cost <= self.available_capacity(sharing);
         if fits {
-            self.spend(cost, now);
+            self.record_usage(cost, now);
         }
         if sharing.is_shared() {
-            self.open_account(sharing).consume(if fits { cost } else { 0 });
+            self.open_held_lease(sharing).consume(if fits { cost } else { 0 });
             self.schedule_report(if fits {
                 ReportUrgency::Now
             } else {
@@ -192,26 +194,30 @@ impl Pool {
     ) -> bool {
         let wait_max = queue.map_or(Duration::ZERO, |queue| queue.wait_max) + sharing.round_trip;
         // The arbiter may deny the requests ahead, and still have tokens for a cheaper one.
-        let may_pass = self.waiters.has_other_cost(cost) && self.waiters.queued_count() == 0;
+        let may_pass = self.waiters.has_other_cost(cost) && self.waiters.rule_queue_len() == 0;
         let wait = || {
             let balance = if self.has_holds && sharing.is_shared() {
                 self.balance.without_holds()
             } else {
                 self.balance
             };
-            balance.wait_time(self.shape, cost + if may_pass { 0 } else { self.waiters.cost() })
+            balance.wait_time(
+                self.shape,
+                cost + if may_pass { 0 } else { self.waiters.total_cost() },
+            )
         };
         let cannot_fit = cost > self.shape.capacity
             || self.shape.is_bucket() && self.is_level_fresh(sharing, now) && wait() > wait_max;
         let has_room = match queue {
             // Requests that fit in the pool wait only for the arbiter's reply.
             Some(queue) => {
-                let is_covered = sharing.is_shared() && self.waiters.cost() + cost <= self.available(sharing);
-                is_covered || (self.waiters.queued_count() as u64) < queue.requests_max
+                let is_covered = sharing.is_shared()
+                    && self.waiters.total_cost() + cost <= self.available_capacity(sharing);
+                is_covered || (self.waiters.rule_queue_len() as u64) < queue.requests_max
             }
             None => sharing.is_shared(),
         };
-        if cannot_fit || !has_room || self.waiters.len() >= WAITERS_MAX {
+        if cannot_fit || !has_room || self.waiters.len() >= WAITERS_PER_POOL_MAX {
             return false;
         }
         self.waiters.push(Waiter {
@@ -235,7 +241,7 @@ impl Pool {
         self.serve_waiters(sharing, now);
         if !sharing.is_shared() {
             // The peers have gone while requests waited for the arbiter.
-            self.waiters.deny(u64::MAX, 0);
+            self.waiters.deny_unaffordable_before(u64::MAX, 0);
         }
         if self.waiters.take_denial(ticket) {
             return RequestState::Denied;
@@ -256,7 +262,7 @@ impl Pool {
     }
 
     /// Ends the wait of a request. Returns whether it has been granted meanwhile.
-    pub(crate) fn cancel(&mut self, ticket: u64, sharing: PoolSharing) -> bool {
+    pub(crate) fn cancel_waiter(&mut self, ticket: u64, sharing: PoolSharing) -> bool {
         let was_waiting = self.waiters.remove(ticket).is_some();
         if was_waiting {
             self.waiters.wake_first();
@@ -266,14 +272,14 @@ impl Pool {
     }
 
     /// Releases slots, or returns tokens.
-    pub(crate) fn give_back(&mut self, amount: u64, sharing: PoolSharing) {
+    pub(crate) fn return_capacity(&mut self, amount: u64, sharing: PoolSharing) {
         if self.shape.is_bucket() {
-            return self.settle(amount, 0, sharing);
+            return self.settle_hold(amount, 0, sharing);
         }
-        self.used -= amount.cast_signed();
-        let is_idle = self.used == 0;
-        if let Some(account) = &mut self.account {
-            if !account.release(amount) {
+        self.used_capacity -= amount.cast_signed();
+        let is_idle = self.used_capacity == 0;
+        if let Some(account) = &mut self.held_lease {
+            if !account.try_keep_released_slots(amount) {
                 self.schedule_report(ReportUrgency::Now);
             } else if is_idle {
                 self.schedule_report(ReportUrgency::NextTick);
@@ -283,23 +289,23 @@ impl Pool {
     }
 
     /// Replaces a hold of `held` tokens by the final `cost`.
-    pub(crate) fn settle(&mut self, held: u64, cost: u64, sharing: PoolSharing) {
+    pub(crate) fn settle_hold(&mut self, held: u64, cost: u64, sharing: PoolSharing) {
         // A full table can have dropped the pool that had the hold.
-        let held = held.min(self.refunds.pending);
-        self.refunds.pending -= held;
-        self.balance.commit(self.shape, held.min(cost));
+        let held = held.min(self.token_holds.pending);
+        self.token_holds.pending -= held;
+        self.balance.commit_held_tokens(self.shape, held.min(cost));
         if cost > held {
             self.charge((cost - held).cast_signed(), sharing);
         } else if cost < held {
-            self.used = self.used.wrapping_sub((held - cost).cast_signed());
-            self.refunds.refunded = self.refunds.refunded.saturating_add(held - cost);
-            self.balance.cap_holds(self.shape, self.refunds.pending);
+            self.used_capacity = self.used_capacity.wrapping_sub((held - cost).cast_signed());
+            self.token_holds.refunded = self.token_holds.refunded.saturating_add(held - cost);
+            self.balance.cap_held_tokens(self.shape, self.token_holds.pending);
             self.waiters.wake_first();
             self.report_demand(sharing);
         } else if sharing.is_shared() {
             // Unreported costs are lost if this node stalls or crashes.
-            self.open_account(sharing);
-            let is_urgent = self.uncharged_usage() > self.shape.report_threshold();
+            self.open_held_lease(sharing);
+            let is_urgent = self.uncharged_usage() > self.shape.unreported_tokens_max();
             self.schedule_report(if is_urgent {
                 ReportUrgency::Now
             } else {
@@ -310,19 +316,19 @@ impl Pool {
 
     /// Takes `tokens` from the bucket regardless of its level, or returns final ones if negative.
     pub(crate) fn charge(&mut self, tokens: i64, sharing: PoolSharing) {
-        self.used = self.used.wrapping_add(tokens);
+        self.used_capacity = self.used_capacity.wrapping_add(tokens);
         self.balance.charge(self.shape, tokens);
         self.waiters.wake_first();
         self.report_demand(sharing);
-        if let Some(account) = &mut self.account {
+        if let Some(account) = &mut self.held_lease {
             account.consume(u64::try_from(tokens).unwrap_or(0));
         }
     }
 
     /// Returns the free slots or the tokens, as far as this node knows.
-    pub(crate) fn available(&self, sharing: PoolSharing) -> u64 {
+    pub(crate) fn available_capacity(&self, sharing: PoolSharing) -> u64 {
         if self.shape.is_bucket() {
-            return self.balance.tokens(self.shape);
+            return self.balance.available_tokens(self.shape);
         }
         let others = if sharing.is_shared() {
             self.used_by_others
@@ -335,7 +341,8 @@ impl Pool {
 
     /// Returns the time until the bucket has `cost` tokens after serving the waiting requests.
     pub(crate) fn retry_after(&self, cost: u64) -> Duration {
-        self.balance.wait_time(self.shape, self.waiters.cost() + cost)
+        self.balance
+            .wait_time(self.shape, self.waiters.total_cost() + cost)
     }
 
     pub(crate) fn shape(&self) -> PoolShape {
@@ -347,23 +354,23 @@ impl Pool {
         if self.shape.is_bucket() {
             0
         } else {
-            self.used.cast_unsigned()
+            self.used_capacity.cast_unsigned()
         }
     }
 
     /// Returns the slots in use on this node, or the tokens that it has spent.
     #[cfg(test)]
-    pub(crate) fn used(&self) -> i64 {
-        self.used
+    pub(crate) fn used_capacity(&self) -> i64 {
+        self.used_capacity
     }
 
     #[cfg(test)]
-    pub(crate) fn holds(&self) -> u64 {
-        self.refunds.pending
+    pub(crate) fn held_tokens(&self) -> u64 {
+        self.token_holds.pending
     }
 
     pub(crate) fn queue_len(&self) -> usize {
-        self.waiters.queued_count()
+        self.waiters.rule_queue_len()
     }
 
     pub(crate) fn report_urgency(&self) -> ReportUrgency {
@@ -372,14 +379,14 @@ impl Pool {
 
     /// Returns whether a new pool would be in the same state.
     pub(crate) fn is_idle(&self, now: UnixMillis) -> bool {
-        self.account.is_none() && self.refunds.pending == 0 && self.full_at() <= now
+        self.held_lease.is_none() && self.token_holds.pending == 0 && self.full_at() <= now
     }
 
     /// Grants the waiting requests that fit, in order.
     fn serve_waiters(&mut self, sharing: PoolSharing, now: UnixMillis) {
         let mut has_served = false;
         while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first()
-            && self.take(cost, sharing, now)
+            && self.take_if_fits(cost, sharing, now)
         {
             self.waiters.remove(ticket);
             has_served = true;
@@ -389,20 +396,20 @@ impl Pool {
         }
     }
 
-    fn take(&mut self, cost: u64, sharing: PoolSharing, now: UnixMillis) -> bool {
+    fn take_if_fits(&mut self, cost: u64, sharing: PoolSharing, now: UnixMillis) -> bool {
         let fits = if !sharing.is_shared() {
-            cost <= self.available(sharing)
-        } else if self.account.is_none()
+            cost <= self.available_capacity(sharing)
+        } else if self.held_lease.is_none()
             && !self.shape.is_bucket()
             && self.slots_used() + cost <= self.implicit_lease(sharing)
         {
             true
         } else {
-            let (implicit, account) = (self.implicit_lease(sharing), self.open_account(sharing));
-            let fits = account.unused() >= cost;
+            let (implicit, account) = (self.implicit_lease(sharing), self.open_held_lease(sharing));
+            let fits = account.unused_lease() >= cost;
             if fits {
                 account.consume(cost);
-                let is_low = 2 * account.unused() <= implicit;
+                let is_low = 2 * account.unused_lease() <= implicit;
                 if is_low && implicit > 0 && account.may_keep_unused() {
                     self.schedule_report(ReportUrgency::Now);
                 } else if self.shape.is_bucket() {
@@ -412,41 +419,41 @@ impl Pool {
             fits
         };
         if fits {
-            self.spend(cost, now);
+            self.record_usage(cost, now);
         }
         fits
     }
 
     /// Takes slots, or holds tokens.
-    fn spend(&mut self, cost: u64, now: UnixMillis) {
-        (self.used, self.last_spent_at) = (self.used.wrapping_add(cost.cast_signed()), now);
+    fn record_usage(&mut self, cost: u64, now: UnixMillis) {
+        (self.used_capacity, self.last_spent_at) = (self.used_capacity.wrapping_add(cost.cast_signed()), now);
         if self.shape.is_bucket() {
-            self.balance.hold(self.shape, cost);
-            self.refunds.pending = self.refunds.pending.saturating_add(cost);
+            self.balance.hold_tokens(self.shape, cost);
+            self.token_holds.pending = self.token_holds.pending.saturating_add(cost);
         }
     }
 
     /// Returns the slots or tokens that this node holds without an account.
     fn implicit_lease(&self, sharing: PoolSharing) -> u64 {
-        if sharing.has_implicit_leases && self.balance.has_headroom(self.shape, sharing.nodes) {
-            size::implicit_lease(self.shape.capacity, sharing.nodes)
+        if sharing.has_implicit_leases && self.balance.has_headroom(self.shape, sharing.node_count) {
+            size::implicit_lease(self.shape.capacity, sharing.node_count)
         } else {
             0
         }
     }
 
     /// Returns the account, opening it with the rest of the implicit lease if necessary.
-    fn open_account(&mut self, sharing: PoolSharing) -> &mut PoolAccount {
-        if self.account.is_none() {
+    fn open_held_lease(&mut self, sharing: PoolSharing) -> &mut HeldPoolLease {
+        if self.held_lease.is_none() {
             self.schedule_report(ReportUrgency::NextTick);
         }
         let unused = self.implicit_lease(sharing).saturating_sub(self.slots_used());
-        self.account.get_or_insert_with(|| PoolAccount::new(unused))
+        self.held_lease.get_or_insert_with(|| HeldPoolLease::new(unused))
     }
 
     fn report_demand(&mut self, sharing: PoolSharing) {
         if sharing.is_shared() {
-            self.open_account(sharing);
+            self.open_held_lease(sharing);
             self.schedule_report(ReportUrgency::Now);
         }
     }

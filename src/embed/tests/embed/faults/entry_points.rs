@@ -20,11 +20,11 @@ use weir_embed::RateLimiter;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntryPoint {
     Proxy,
-    FailedLogin,
+    FailedLoginProxy,
     /// `/v1/check` of `weir run`.
-    Service,
+    CheckEndpoint,
     /// `/json` of `weir ratelimit`, which decides as `ShouldRateLimit` does.
-    Standalone,
+    StandaloneService,
     Embedded,
 }
 
@@ -41,10 +41,10 @@ pub(super) struct NodeSpec {
 }
 
 /// A running node.
-pub(super) struct Member {
+pub(super) struct RunningNode {
     entry_point: EntryPoint,
-    pub(super) gossip: SocketAddr,
-    pub(super) advertised: SocketAddr,
+    pub(super) gossip_address: SocketAddr,
+    pub(super) advertised_address: SocketAddr,
     host: NodeHost,
 }
 
@@ -55,8 +55,8 @@ enum NodeHost {
 
 struct Process {
     child: Child,
-    listen: SocketAddr,
-    admin: SocketAddr,
+    listen_address: SocketAddr,
+    admin_address: SocketAddr,
     directory: TempDir,
     _upstream: Upstream,
 }
@@ -64,13 +64,13 @@ struct Process {
 impl EntryPoint {
     pub(super) const ALL: [Self; 5] = [
         Self::Proxy,
-        Self::FailedLogin,
-        Self::Service,
-        Self::Standalone,
+        Self::FailedLoginProxy,
+        Self::CheckEndpoint,
+        Self::StandaloneService,
         Self::Embedded,
     ];
 
-    pub(super) fn node(self, id: &'static str) -> NodeSpec {
+    pub(super) fn node_spec(self, id: &'static str) -> NodeSpec {
         NodeSpec {
             entry_point: self,
             id,
@@ -83,19 +83,19 @@ impl EntryPoint {
         }
     }
 
-    fn request(self, host: SocketAddr, client: &str, is_last: bool) -> String {
+    fn raw_http_request(self, host: SocketAddr, client: &str, is_last: bool) -> String {
         let call =
             json!({"domain": "edge", "descriptors": [{"entries": [{"key": "client", "value": client}]}]});
         let (target, body) = match self {
-            Self::Service => (format!("GET /v1/check?rule=r&key={client}"), String::new()),
-            Self::Standalone => ("POST /json".to_owned(), call.to_string()),
-            Self::Proxy | Self::FailedLogin | Self::Embedded => ("GET /".to_owned(), String::new()),
+            Self::CheckEndpoint => (format!("GET /v1/check?rule=r&key={client}"), String::new()),
+            Self::StandaloneService => ("POST /json".to_owned(), call.to_string()),
+            Self::Proxy | Self::FailedLoginProxy | Self::Embedded => ("GET /".to_owned(), String::new()),
         };
         let mut headers = format!(
             "host: {host}\r\nx-client: {client}\r\ncontent-length: {}\r\n",
             body.len()
         );
-        if self == Self::FailedLogin {
+        if self == Self::FailedLoginProxy {
             // `ann:wrong`
             headers += "authorization: Basic YW5uOndyb25n\r\n";
         }
@@ -106,7 +106,7 @@ impl EntryPoint {
     }
 
     /// Returns an entry point with the same rule that runs in its own process.
-    pub(super) fn as_process(self) -> Self {
+    pub(super) fn out_of_process_equivalent(self) -> Self {
         if self == Self::Embedded { Self::Proxy } else { self }
     }
 }
@@ -119,7 +119,7 @@ impl NodeSpec {
         format!("{}ms", self.lease_wait.as_millis())
     }
 
-    fn windows(&self) -> [String; 1] {
+    fn window_limits(&self) -> [String; 1] {
         [format!("{}/year", self.limit)]
     }
 
@@ -138,19 +138,21 @@ impl NodeSpec {
         }
         let builder = builder.gossip(gossip).advertise(advertised).seeds(self.seed);
         builder
-            .rule("r", "header:x-client", self.windows())
+            .rule("r", "header:x-client", self.window_limits())
             .start()
             .await
             .unwrap()
     }
 
-    async fn spawn(&self, gossip: SocketAddr, advertised: SocketAddr) -> Process {
-        let [listen, admin] = [(); 2].map(|()| ports::reserve());
+    async fn spawn_process(&self, gossip: SocketAddr, advertised: SocketAddr) -> Process {
+        let [listen, admin] = [(); 2].map(|()| ports::reserve_port());
         let (directory, upstream) = (tempfile::tempdir().unwrap(), Upstream::start().await);
         let mut command = Command::new(binary::weir_path());
         command.env_clear();
         match self.entry_point {
-            EntryPoint::Standalone => self.configure_standalone(&mut command, directory.path(), listen),
+            EntryPoint::StandaloneService => {
+                self.configure_standalone(&mut command, directory.path(), listen);
+            }
             _ => self.configure_gateway(&mut command, directory.path(), listen, upstream.address()),
         }
         command.args([
@@ -192,8 +194,8 @@ impl NodeSpec {
         let child = command.kill_on_drop(true).spawn().unwrap();
         Process {
             child,
-            listen,
-            admin,
+            listen_address: listen,
+            admin_address: admin,
             directory,
             _upstream: upstream,
         }
@@ -209,13 +211,13 @@ impl NodeSpec {
         let mut config = json!({
             "listen": [listen],
             "upstreams": [{"name": "app", "targets": [format!("http://{upstream}")]}],
-            "rules": [{"name": "r", "by": "header:x-client", "windows": self.windows()}],
+            "rules": [{"name": "r", "by": "header:x-client", "windows": self.window_limits()}],
         });
-        if self.entry_point == EntryPoint::Service {
-            config["listen"] = json!([ports::reserve()]);
+        if self.entry_point == EntryPoint::CheckEndpoint {
+            config["listen"] = json!([ports::reserve_port()]);
             config["ratelimit"] = json!({"listen": listen});
         }
-        if self.entry_point == EntryPoint::FailedLogin {
+        if self.entry_point == EntryPoint::FailedLoginProxy {
             config["consumers"] =
                 json!([{"name": "ann", "basic": {"ann": format!("sha256:{}", "0".repeat(64))}}]);
             config["all_routes"] = json!({"auth": {"from": ["basic"]}});
@@ -247,8 +249,8 @@ impl NodeSpec {
         ]);
         for (prefix, address) in [
             ("", listen),
-            ("GRPC_", ports::reserve()),
-            ("DEBUG_", ports::reserve()),
+            ("GRPC_", ports::reserve_port()),
+            ("DEBUG_", ports::reserve_port()),
         ] {
             command.env(format!("{prefix}HOST"), address.ip().to_string());
             command.env(format!("{prefix}PORT"), address.port().to_string());
@@ -256,19 +258,19 @@ impl NodeSpec {
     }
 }
 
-impl Member {
+impl RunningNode {
     /// Starts a node whose gossip passes through `wire`, and waits until it is ready.
     pub(super) async fn start(spec: NodeSpec, wire: &mut GossipProxy) -> Self {
-        let gossip = ports::reserve();
+        let gossip = ports::reserve_port();
         let advertised = wire.register_node(gossip);
         let host = match spec.entry_point {
             EntryPoint::Embedded => NodeHost::Embedded(spec.start_embedded(gossip, advertised).await),
             _ => {
-                let process = spec.spawn(gossip, advertised).await;
+                let process = spec.spawn_process(gossip, advertised).await;
                 wait_until("the node is ready", DEADLINE, async || {
-                    admin::json(process.admin, "/readyz")
+                    admin::fetch_json(process.admin_address, "/readyz")
                         .await
-                        .map_err(|error| format!("{error}\n{}", process.log()))
+                        .map_err(|error| format!("{error}\n{}", process.read_log()))
                 })
                 .await;
                 NodeHost::Process(Box::new(process))
@@ -276,8 +278,8 @@ impl Member {
         };
         Self {
             entry_point: spec.entry_point,
-            gossip,
-            advertised,
+            gossip_address: gossip,
+            advertised_address: advertised,
             host,
         }
     }
@@ -292,14 +294,14 @@ impl Member {
                 }
                 return admitted;
             }
-            NodeHost::Process(process) => process.listen,
+            NodeHost::Process(process) => process.listen_address,
         };
         // The requests are pipelined on one connection, which the last one closes.
         let last = clients.len() - 1;
         let requests = clients
             .iter()
             .enumerate()
-            .map(|(index, client)| self.entry_point.request(listen, client, index == last));
+            .map(|(index, client)| self.entry_point.raw_http_request(listen, client, index == last));
         let (requests, mut responses) = (requests.collect::<String>(), String::new());
         let (mut reader, mut writer) = TcpStream::connect(listen).await.unwrap().into_split();
         tokio::try_join!(
@@ -308,7 +310,7 @@ impl Member {
         )
         .unwrap();
         let count = |status: u16| responses.matches(&format!("HTTP/1.1 {status}")).count();
-        let admitted = count(if self.entry_point == EntryPoint::FailedLogin {
+        let admitted = count(if self.entry_point == EntryPoint::FailedLoginProxy {
             401
         } else {
             200
@@ -323,7 +325,7 @@ impl Member {
     }
 
     /// Returns the codes in `problems()` or in `weir status`.
-    pub(super) async fn problems(&self) -> Result<Vec<String>, String> {
+    pub(super) async fn problem_codes(&self) -> Result<Vec<String>, String> {
         Ok(match &self.host {
             NodeHost::Embedded(limiter) => limiter
                 .problems()
@@ -331,7 +333,7 @@ impl Member {
                 .map(|problem| problem.code().to_owned())
                 .collect(),
             NodeHost::Process(process) => {
-                let status = admin::json(process.admin, "/v1/status").await?;
+                let status = admin::fetch_json(process.admin_address, "/v1/status").await?;
                 let findings = status["findings"].as_array().unwrap().iter();
                 findings
                     .map(|finding| finding["code"].as_str().unwrap().to_owned())
@@ -347,18 +349,18 @@ impl Member {
             DEADLINE,
             async || {
                 if let NodeHost::Process(process) = &self.host {
-                    let (log, label) = (process.log(), format!("code=\"{code}"));
+                    let (log, label) = (process.read_log(), format!("code=\"{code}"));
                     if !log
                         .lines()
                         .any(|line| line.contains("problem detected") && line.contains(&label))
                     {
                         return Err(format!("it is not in the log:\n{log}"));
                     }
-                    if admin::metric(process.admin, "weir_problems", &label).await? == 0.0 {
+                    if admin::fetch_metric(process.admin_address, "weir_problems", &label).await? == 0.0 {
                         return Err("it is not in the metrics".to_owned());
                     }
                 }
-                let codes = self.problems().await?;
+                let codes = self.problem_codes().await?;
                 codes
                     .iter()
                     .any(|found| found.starts_with(code))
@@ -378,7 +380,7 @@ impl Member {
                 let live = match &self.host {
                     NodeHost::Embedded(limiter) => limiter.live_peers(),
                     NodeHost::Process(process) => {
-                        let view = admin::json(process.admin, "/v1/peers").await?;
+                        let view = admin::fetch_json(process.admin_address, "/v1/peers").await?;
                         view["peers"]
                             .as_array()
                             .unwrap()
@@ -396,7 +398,7 @@ impl Member {
     /// Waits until a process considers its only peer stopped, whether that has left or fallen silent.
     pub(super) async fn wait_for_dead_peer(&self) {
         wait_until("the peer has stopped", DEADLINE, async || {
-            let view = admin::json(self.process().admin, "/v1/peers").await?;
+            let view = admin::fetch_json(self.process().admin_address, "/v1/peers").await?;
             (view["peers"][0]["state"] == "dead")
                 .then_some(())
                 .ok_or(view.to_string())
@@ -404,19 +406,21 @@ impl Member {
         .await;
     }
 
-    pub(super) async fn lease_timeouts(&self) -> Result<u64, String> {
+    pub(super) async fn lease_timeout_count(&self) -> Result<u64, String> {
         match &self.host {
             NodeHost::Embedded(limiter) => Ok(limiter.lease_timeouts()),
-            NodeHost::Process(process) => admin::lease_timeouts(process.admin).await,
+            NodeHost::Process(process) => admin::fetch_lease_timeout_count(process.admin_address).await,
         }
     }
 
     pub(super) async fn metric(&self, name: &str, label: &str) -> f64 {
-        admin::metric(self.process().admin, name, label).await.unwrap()
+        admin::fetch_metric(self.process().admin_address, name, label)
+            .await
+            .unwrap()
     }
 
     /// Runs `work` while the process is stopped.
-    pub(super) async fn while_stopped(&self, work: impl Future) {
+    pub(super) async fn run_while_suspended(&self, work: impl Future) {
         self.process().signal(Signal::STOP);
         work.await;
         self.process().signal(Signal::CONT);
@@ -427,7 +431,11 @@ impl Member {
             NodeHost::Embedded(limiter) => limiter.shutdown().await.unwrap(),
             NodeHost::Process(mut process) => {
                 process.signal(Signal::TERM);
-                assert!(process.child.wait().await.unwrap().success(), "{}", process.log());
+                assert!(
+                    process.child.wait().await.unwrap().success(),
+                    "{}",
+                    process.read_log()
+                );
             }
         }
     }
@@ -441,7 +449,7 @@ impl Member {
 }
 
 impl Process {
-    fn log(&self) -> String {
+    fn read_log(&self) -> String {
         fs::read_to_string(self.directory.path().join("log")).unwrap()
     }
 

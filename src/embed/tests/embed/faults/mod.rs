@@ -12,8 +12,8 @@ use cluster_tests::host::ports;
 use cluster_tests::{DEADLINE, GossipProxy, wait_until};
 use futures_util::future::join_all;
 
-use crate::generate_key;
-use entry_points::{EntryPoint, Member, NodeSpec};
+use crate::generate_gossip_key;
+use entry_points::{EntryPoint, NodeSpec, RunningNode};
 
 /// Generates a test for each row: a function that sets up a fault, and the problem code (or its prefix) that the first node
 /// must report.
@@ -24,7 +24,7 @@ macro_rules! faults {
             $(
                 #[tokio::test]
                 async fn $fault() {
-                    let reports = async |entry| super::$fault(entry).await.members[0].wait_for_problem($code).await;
+                    let reports = async |entry| super::$fault(entry).await.nodes[0].wait_for_problem($code).await;
                     join_all(EntryPoint::ALL.map(reports)).await;
                 }
             )*
@@ -33,20 +33,20 @@ macro_rules! faults {
 }
 
 faults! {
-    partition => "node-silent",
-    wrong_key => "alone",
-    unreachable_seed => "alone",
-    different_rules => "configuration-differs",
-    duplicate_node_id => "duplicate-node-id",
-    full_table => "table-full",
-    stalled_arbiter => "burst-protection-",
-    peer_without_leases => "burst-protection-old-frame-version",
-    small_mtu => "burst-protection-large-datagrams-dropped",
+    start_partitioned_cluster => "node-silent",
+    start_with_wrong_gossip_key => "alone",
+    start_with_unreachable_seed => "alone",
+    start_with_different_rules => "configuration-differs",
+    start_with_duplicate_node_id => "duplicate-node-id",
+    start_with_full_table => "table-full",
+    start_with_stalled_arbiter => "burst-protection-",
+    start_with_leaseless_peer => "burst-protection-old-frame-version",
+    start_with_small_mtu => "burst-protection-large-datagrams-dropped",
 }
 
 /// The nodes of a fault. The first is the one under test.
 struct Scenario {
-    members: Vec<Member>,
+    nodes: Vec<RunningNode>,
     gossip_proxy: GossipProxy,
 }
 
@@ -54,15 +54,15 @@ impl Scenario {
     /// Starts `specs` from the last to the first, each with the previous one as its seed. The last is therefore the arbiter.
     async fn start(specs: impl IntoIterator<Item = NodeSpec, IntoIter: DoubleEndedIterator>) -> Self {
         let mut scenario = Self {
-            members: Vec::new(),
+            nodes: Vec::new(),
             gossip_proxy: GossipProxy::new(1),
         };
         for spec in specs.into_iter().rev() {
             let seed = spec
                 .seed
-                .or(scenario.members.first().map(|member| member.advertised));
-            let member = Member::start(NodeSpec { seed, ..spec }, &mut scenario.gossip_proxy).await;
-            scenario.members.insert(0, member);
+                .or(scenario.nodes.first().map(|member| member.advertised_address));
+            let member = RunningNode::start(NodeSpec { seed, ..spec }, &mut scenario.gossip_proxy).await;
+            scenario.nodes.insert(0, member);
         }
         scenario
     }
@@ -72,87 +72,93 @@ impl Scenario {
         specs: impl IntoIterator<Item = NodeSpec, IntoIter: DoubleEndedIterator>,
     ) -> Self {
         let scenario = Self::start(specs).await;
-        for member in &scenario.members {
-            member.wait_for_peers(scenario.members.len() - 1).await;
+        for member in &scenario.nodes {
+            member.wait_for_peers(scenario.nodes.len() - 1).await;
         }
         scenario
     }
 }
 
 /// Partitions the cluster with two nodes on each side, so that no node is alone.
-async fn partition(entry: EntryPoint) -> Scenario {
-    let scenario = Scenario::start_connected(["a", "b", "c", "d"].map(|id| entry.node(id))).await;
+async fn start_partitioned_cluster(entry: EntryPoint) -> Scenario {
+    let scenario = Scenario::start_connected(["a", "b", "c", "d"].map(|id| entry.node_spec(id))).await;
     scenario
         .gossip_proxy
-        .partition(&[0, 1].map(|index| scenario.members[index].gossip));
+        .partition(&[0, 1].map(|index| scenario.nodes[index].gossip_address));
     scenario
 }
 
-async fn wrong_key(entry: EntryPoint) -> Scenario {
+async fn start_with_wrong_gossip_key(entry: EntryPoint) -> Scenario {
     Scenario::start(["a", "b"].map(|id| NodeSpec {
-        gossip_key: Some(generate_key()),
-        ..entry.node(id)
+        gossip_key: Some(generate_gossip_key()),
+        ..entry.node_spec(id)
     }))
     .await
 }
 
-async fn unreachable_seed(entry: EntryPoint) -> Scenario {
+async fn start_with_unreachable_seed(entry: EntryPoint) -> Scenario {
     Scenario::start([NodeSpec {
-        seed: Some(ports::reserve()),
-        ..entry.node("a")
+        seed: Some(ports::reserve_port()),
+        ..entry.node_spec("a")
     }])
     .await
 }
 
-async fn different_rules(entry: EntryPoint) -> Scenario {
+async fn start_with_different_rules(entry: EntryPoint) -> Scenario {
     Scenario::start_connected([
-        entry.node("a"),
+        entry.node_spec("a"),
         NodeSpec {
             limit: 6,
-            ..entry.node("b")
+            ..entry.node_spec("b")
         },
     ])
     .await
 }
 
-async fn duplicate_node_id(entry: EntryPoint) -> Scenario {
-    let mut scenario = Scenario::start([entry.node("a"), entry.node("a")]).await;
+async fn start_with_duplicate_node_id(entry: EntryPoint) -> Scenario {
+    let mut scenario = Scenario::start([entry.node_spec("a"), entry.node_spec("a")]).await;
     // Peers ignore the older process.
-    scenario.members.reverse();
+    scenario.nodes.reverse();
     scenario
 }
 
-async fn full_table(entry: EntryPoint) -> Scenario {
+async fn start_with_full_table(entry: EntryPoint) -> Scenario {
     let scenario = Scenario::start([NodeSpec {
         limit: 1_000_000,
-        ..entry.node("a")
+        ..entry.node_spec("a")
     }])
     .await;
     let clients: Vec<_> = (0..NodeSpec::MAX_KEYS + 50)
         .map(|client| client.to_string())
         .collect();
-    scenario.members[0].count_admitted(&clients).await;
+    scenario.nodes[0].count_admitted(&clients).await;
     scenario
 }
 
 /// With a limit below the number of nodes, every request needs a lease. Its wait ends before another node becomes the arbiter.
-async fn stalled_arbiter(entry: EntryPoint) -> Scenario {
+async fn start_with_stalled_arbiter(entry: EntryPoint) -> Scenario {
     let impatient = |spec| NodeSpec {
         limit: 1,
         lease_wait: Duration::from_millis(100),
         ..spec
     };
-    let scenario =
-        Scenario::start_connected([entry.node("a"), entry.as_process().node("b")].map(impatient)).await;
-    let (node, arbiter) = (&scenario.members[0], &scenario.members[1]);
+    let scenario = Scenario::start_connected(
+        [
+            entry.node_spec("a"),
+            entry.out_of_process_equivalent().node_spec("b"),
+        ]
+        .map(impatient),
+    )
+    .await;
+    let (node, arbiter) = (&scenario.nodes[0], &scenario.nodes[1]);
     let mut clients = 0..;
     // A request asks for a lease only once the nodes have agreed on a frame version.
     wait_until("a wait for a lease times out", DEADLINE, async || {
-        let before = node.lease_timeouts().await?;
+        let before = node.lease_timeout_count().await?;
         arbiter
-            .while_stopped(node.count_admitted(&[clients.next().unwrap().to_string()]))
+            .run_while_suspended(node.count_admitted(&[clients.next().unwrap().to_string()]))
             .await;
-        (node.lease_timeouts().await? > before)
+        (node.lease_timeout_count().await? > before)
             .then_some(())
             .ok_or(format!("{entry:?} has no timeout"))
     })
@@ -160,32 +166,32 @@ async fn stalled_arbiter(entry: EntryPoint) -> Scenario {
     scenario
 }
 
-async fn peer_without_leases(entry: EntryPoint) -> Scenario {
+async fn start_with_leaseless_peer(entry: EntryPoint) -> Scenario {
     Scenario::start_connected([
-        entry.node("a"),
+        entry.node_spec("a"),
         NodeSpec {
             frame_version: Some(4),
-            ..entry.node("b")
+            ..entry.node_spec("b")
         },
     ])
     .await
 }
 
-async fn small_mtu(entry: EntryPoint) -> Scenario {
-    let scenario = Scenario::start_connected([entry.node("a"), entry.node("b")]).await;
-    scenario.gossip_proxy.limit_size(1_000);
+async fn start_with_small_mtu(entry: EntryPoint) -> Scenario {
+    let scenario = Scenario::start_connected([entry.node_spec("a"), entry.node_spec("b")]).await;
+    scenario.gossip_proxy.limit_datagram_size(1_000);
     scenario
 }
 
 #[tokio::test]
 async fn a_healthy_cluster_reports_nothing_and_an_orderly_shutdown_is_no_fault() {
     let run = async |entry: EntryPoint| {
-        let mut scenario = Scenario::start_connected(["a", "b", "c"].map(|id| entry.node(id))).await;
-        scenario.members.pop().unwrap().shut_down().await;
-        let node = &scenario.members[0];
+        let mut scenario = Scenario::start_connected(["a", "b", "c"].map(|id| entry.node_spec(id))).await;
+        scenario.nodes.pop().unwrap().shut_down().await;
+        let node = &scenario.nodes[0];
         node.wait_for_peers(1).await;
         wait_until("the shutdown is complete", DEADLINE, async || {
-            let mut codes = node.problems().await?;
+            let mut codes = node.problem_codes().await?;
             // A busy machine can degrade burst protection at any time.
             codes.retain(|code| !code.starts_with("burst-protection-"));
             codes
@@ -204,17 +210,17 @@ async fn a_peer_that_answers_slowly_learns_of_an_orderly_shutdown() {
     let run = async |entry: EntryPoint| {
         let peer = NodeSpec {
             gossip_interval: "1s",
-            ..EntryPoint::Proxy.node("b")
+            ..EntryPoint::Proxy.node_spec("b")
         };
-        let mut scenario = Scenario::start_connected([entry.node("a"), peer]).await;
+        let mut scenario = Scenario::start_connected([entry.node_spec("a"), peer]).await;
         scenario.gossip_proxy.set_impairment(Impairment {
             latency: Duration::from_millis(100),
             ..Impairment::default()
         });
-        scenario.members.remove(0).shut_down().await;
-        let peer = &scenario.members[0];
+        scenario.nodes.remove(0).shut_down().await;
+        let peer = &scenario.nodes[0];
         peer.wait_for_dead_peer().await;
-        let codes = peer.problems().await.unwrap();
+        let codes = peer.problem_codes().await.unwrap();
         assert!(!codes.contains(&"node-silent".to_owned()), "{entry:?}: {codes:?}");
     };
     join_all([EntryPoint::Proxy, EntryPoint::Embedded].map(run)).await;
@@ -226,8 +232,8 @@ async fn the_decisions_of_every_entry_point_with_metrics_are_counted_by_rule() {
         .into_iter()
         .filter(|entry| *entry != EntryPoint::Embedded)
     {
-        let scenario = Scenario::start([entry.node("a")]).await;
-        let node = &scenario.members[0];
+        let scenario = Scenario::start([entry.node_spec("a")]).await;
+        let node = &scenario.nodes[0];
         assert_eq!(
             node.count_admitted(&vec!["alice".to_owned(); 20]).await,
             5,

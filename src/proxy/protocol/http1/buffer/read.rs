@@ -40,7 +40,7 @@ impl ReadBuffer {
     }
 
     /// Prepares for a body of `bytes`.
-    pub(crate) fn expect_body(&mut self, bytes: u64) {
+    pub(crate) fn prepare_for_body(&mut self, bytes: u64) {
         if bytes > READ_BYTES_MAX as u64 {
             self.read_size = READ_BYTES_MAX;
         }

@@ -21,17 +21,17 @@ thread_local! {
 }
 
 /// Returns an empty buffer for the header lines of a response, with a capacity of at least `bytes`.
-pub(crate) fn take_lines(bytes: usize) -> Vec<u8> {
+pub(crate) fn take_header_buffer(bytes: usize) -> Vec<u8> {
     let mut lines = LINES.take();
     lines.reserve(bytes);
     lines
 }
 
 /// Keeps the buffer of header lines that have been written.
-pub(crate) fn return_lines(mut lines: Vec<u8>) {
+pub(crate) fn recycle_header_buffer(mut lines: Vec<u8>) {
     /// A response may hold this buffer while it waits, so an unusually large one is not passed on.
-    const BYTES_MAX: usize = 4096;
-    if lines.capacity() <= BYTES_MAX {
+    const SPARE_BUFFER_BYTES_MAX: usize = 4096;
+    if lines.capacity() <= SPARE_BUFFER_BYTES_MAX {
         lines.clear();
         LINES.set(lines);
     }

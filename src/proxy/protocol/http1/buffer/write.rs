@@ -10,7 +10,7 @@ use tokio::io::AsyncWrite;
 use super::spare::OUTPUT;
 
 /// A piece up to this size is copied, which costs less than a vectored write.
-const COPIED_BYTES_MAX: usize = 4 * 1024;
+const COPIED_CHUNK_BYTES_MAX: usize = 4 * 1024;
 /// The size at which the buffer must be written before it accepts more.
 const BUFFERED_BYTES_MAX: usize = 16 * 1024;
 /// The initial capacity, which fits typical headers and a small body.
@@ -25,7 +25,7 @@ pub(crate) struct WriteBuffer {
     /// A large piece that is written without copying, after `buffer`.
     large_chunk: Bytes,
     /// The framing bytes that are written after `large`.
-    suffix: &'static [u8],
+    large_chunk_suffix: &'static [u8],
 }
 
 impl WriteBuffer {
@@ -39,7 +39,7 @@ impl WriteBuffer {
     }
 
     fn is_contiguous(&self) -> bool {
-        self.large_chunk.is_empty() && self.suffix.is_empty()
+        self.large_chunk.is_empty() && self.large_chunk_suffix.is_empty()
     }
 
     /// Returns the buffer for headers and framing. Requires [`Self::has_capacity`].
@@ -53,12 +53,12 @@ impl WriteBuffer {
 
     /// Appends `data`, and then `suffix`.
     pub(crate) fn put(&mut self, data: Bytes, suffix: &'static [u8]) {
-        if data.len() <= COPIED_BYTES_MAX {
+        if data.len() <= COPIED_CHUNK_BYTES_MAX {
             let buffer = self.buffer_mut();
             buffer.extend_from_slice(&data);
             buffer.extend_from_slice(suffix);
         } else {
-            (self.large_chunk, self.suffix) = (data, suffix);
+            (self.large_chunk, self.large_chunk_suffix) = (data, suffix);
         }
     }
 
@@ -86,7 +86,7 @@ impl WriteBuffer {
         let written = if self.is_contiguous() {
             ready!(stream.poll_write(cx, pending))?
         } else {
-            let parts = [pending, &self.large_chunk, self.suffix].map(IoSlice::new);
+            let parts = [pending, &self.large_chunk, self.large_chunk_suffix].map(IoSlice::new);
             ready!(stream.poll_write_vectored(cx, &parts))?
         };
         self.advance(written);
@@ -99,7 +99,7 @@ impl WriteBuffer {
         if self.written_bytes == self.buffer.len() && self.written_bytes > 0 {
             self.buffer.clear();
             self.written_bytes = 0;
-            self.buffer.shrink_to(2 * COPIED_BYTES_MAX);
+            self.buffer.shrink_to(2 * COPIED_CHUNK_BYTES_MAX);
             OUTPUT.set(std::mem::take(&mut self.buffer));
         }
         if written == from_buffer {
@@ -112,7 +112,7 @@ impl WriteBuffer {
             self.large_chunk = Bytes::new();
         }
         let from_suffix = written - from_buffer - from_large;
-        self.suffix = self.suffix.get(from_suffix..).unwrap_or_default();
+        self.large_chunk_suffix = self.large_chunk_suffix.get(from_suffix..).unwrap_or_default();
     }
 }
 

@@ -23,7 +23,7 @@ fn scan_pieces(mut scan: impl FnMut(&[u8]) -> ScanResult, pieces: &[&[u8]]) -> (
     (scan_pieces, stop)
 }
 
-fn request(pieces: &[&[u8]]) -> (Vec<u8>, StopReason) {
+fn scan_request_pieces(pieces: &[&[u8]]) -> (Vec<u8>, StopReason) {
     let mut scanner = RequestScanner::new(LIMITS);
     scan_pieces(|bytes| scanner.scan(bytes), pieces)
 }
@@ -33,7 +33,7 @@ fn messages_pass_one_after_the_other_and_a_part_of_a_head_is_held_back() {
     let whole = "GET / HTTP/1.1\r\nHost: a\r\n\r\nPOST / HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc\
         POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n";
     let part = "GET /next HTTP/1.1\r\nHos";
-    let (scan_pieces, stop) = request(&[format!("{whole}{part}").as_bytes()]);
+    let (scan_pieces, stop) = scan_request_pieces(&[format!("{whole}{part}").as_bytes()]);
     assert_eq!(
         (String::from_utf8(scan_pieces).unwrap().as_str(), stop),
         (whole, StopReason::More)
@@ -57,22 +57,22 @@ fn each_limit_of_a_head_holds_on_both_sides() {
         (head(256), head(257), Violation::HeadTooLarge),
     ] {
         assert_eq!(
-            request(&[fits.as_bytes()]),
+            scan_request_pieces(&[fits.as_bytes()]),
             (fits.clone().into_bytes(), StopReason::More)
         );
         assert_eq!(
-            request(&[too_much.as_bytes()]),
+            scan_request_pieces(&[too_much.as_bytes()]),
             (Vec::new(), StopReason::Refused(violation))
         );
     }
     // Without an end of the line or the head, too.
     assert_eq!(
-        request(&[&[b'x'; 66]]).1,
+        scan_request_pieces(&[&[b'x'; 66]]).1,
         StopReason::Refused(Violation::TargetTooLong)
     );
     let endless = format!("GET / HTTP/1.1\r\nA: {}", "x".repeat(256));
     assert_eq!(
-        request(&[endless.as_bytes()]).1,
+        scan_request_pieces(&[endless.as_bytes()]).1,
         StopReason::Refused(Violation::HeadTooLarge)
     );
 }
@@ -82,8 +82,11 @@ fn nothing_of_a_request_passes_whose_body_is_bad_from_the_start() {
     let head: &[u8] = b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n";
     let bad: &[u8] = b"5;\r\nhello\r\n0\r\n\r\n";
     let refused = StopReason::Refused(Violation::ChunkExtension);
-    assert_eq!(request(&[&[head, bad].concat()]), (Vec::new(), refused));
-    let (scan_pieces, stop) = request(&[head, bad]);
+    assert_eq!(
+        scan_request_pieces(&[&[head, bad].concat()]),
+        (Vec::new(), refused)
+    );
+    let (scan_pieces, stop) = scan_request_pieces(&[head, bad]);
     assert_eq!(stop, StopReason::Broken(Violation::ChunkExtension));
     assert_eq!(scan_pieces, [head, b"5;"].concat());
 }
@@ -106,7 +109,7 @@ fn kind(stop: StopReason) -> std::mem::Discriminant<StopReason> {
 }
 
 /// Generates valid and invalid request fragments to combine into streams.
-fn fragments() -> impl Strategy<Value = Vec<u8>> {
+fn request_fragment_strategy() -> impl Strategy<Value = Vec<u8>> {
     let parts = prop::sample::select(vec![
         "GET / HTTP/1.1\r\n",
         "POST /a?b HTTP/1.0\r\n",
@@ -134,15 +137,15 @@ fn fragments() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn how_bytes_are_split_does_not_matter(bytes in fragments(), cuts in prop::collection::vec(0.0..1.0, 0..6)) {
+    fn how_bytes_are_split_does_not_matter(bytes in request_fragment_strategy(), cuts in prop::collection::vec(0.0..1.0, 0..6)) {
         let mut cuts: Vec<_> = cuts.iter().map(|cut| (cut * bytes.len() as f64) as usize).collect();
         cuts.sort_unstable();
         cuts.push(bytes.len());
         let mut from = 0;
         let pieces: Vec<_> = cuts.iter().map(|&to| &bytes[std::mem::replace(&mut from, to)..to]).collect();
 
-        let (whole, whole_stop) = request(&[&bytes]);
-        let (split, split_stop) = request(&pieces);
+        let (whole, whole_stop) = scan_request_pieces(&[&bytes]);
+        let (split, split_stop) = scan_request_pieces(&pieces);
         match (whole_stop, split_stop) {
             // A body that is bad from the start takes its head along, if that is still here.
             (StopReason::Refused(a), StopReason::Broken(b)) => {

@@ -43,15 +43,17 @@ impl Body for Http1Body {
         let Self { shared, body, .. } = self.get_mut();
         let mut shared = shared.borrow_mut();
         loop {
-            let next = body.next(&mut shared.unread.bytes).map_err(io::Error::from)?;
+            let next = body
+                .next(&mut shared.read_buffer.bytes)
+                .map_err(io::Error::from)?;
             if body.is_done() {
-                shared.unread.end_message();
+                shared.read_buffer.end_message();
             }
             if next.is_some() || body.is_done() {
                 return Poll::Ready(next.map(Ok));
             }
             let is_close_delimited = matches!(body, BodyReader::UntilClose);
-            let read = match ready!(shared.poll_fill(cx)) {
+            let read = match ready!(shared.poll_fill_read_buffer(cx)) {
                 // Many servers omit TLS close_notify. nginx and HAProxy accept that too, contrary to RFC 9112 §9.8.
                 Err(error) if is_close_delimited && error.kind() == io::ErrorKind::UnexpectedEof => 0,
                 read => read?,

@@ -5,20 +5,20 @@ use http::header::{CONNECTION, Entry};
 use http::{HeaderMap, HeaderName, Request, Response, Version};
 use hyper::ext::ReasonPhrase;
 
-use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderLines, is_inspected_header};
-use crate::protocol::http1::buffer::spare::take_lines;
+use crate::protocol::headers::writer::{ADDED_HEADERS_CAPACITY_BYTES, HeaderLines, is_inspected_header};
+use crate::protocol::http1::buffer::spare::take_header_buffer;
 use crate::protocol::http1::{
-    BodyReader, FieldTarget, HeadScanner, ParsedHead, Violation, has_no_content, write_field,
+    BodyReader, HeadScanner, HeaderDestination, ParsedHead, Violation, has_no_content, write_field,
 };
-use crate::upstream::client::message::RESPONSE_LIMITS;
+use crate::upstream::client::message::RESPONSE_HEAD_LIMITS;
 
 /// The spare capacity for headers that Weir adds to a response, so that its map need not grow.
 const EXTRA_HEADER_CAPACITY: usize = 12;
 /// Bytes of a status line before the reason phrase: `HTTP/1.1 200 `.
-const REASON_OFFSET: usize = 13;
+const REASON_PHRASE_OFFSET: usize = 13;
 
 /// Writes the head of `request`, except for the final empty line and any headers named `omitted`.
-pub(super) fn write<B>(request: &Request<B>, omitted: &HeaderName, text: &mut Vec<u8>) {
+pub(super) fn write_request_head<B>(request: &Request<B>, omitted: &HeaderName, text: &mut Vec<u8>) {
     let (method, target) = (request.method().as_str(), request.uri());
     text.extend_from_slice(method.as_bytes());
     text.push(b' ');
@@ -40,13 +40,13 @@ pub(super) fn write<B>(request: &Request<B>, omitted: &HeaderName, text: &mut Ve
 ///
 /// # Errors
 /// The head is invalid or too large.
-pub(super) fn take(
+pub(super) fn take_response_head(
     scanner: &mut HeadScanner,
     unread: &mut BytesMut,
     is_head: bool,
     lines: Option<&mut HeaderLines>,
 ) -> Result<Option<(Response<()>, BodyReader)>, Violation> {
-    let Some(head) = scanner.take(unread, &RESPONSE_LIMITS)? else {
+    let Some(head) = scanner.take_head(unread, &RESPONSE_HEAD_LIMITS)? else {
         return Ok(None);
     };
     let mut response = Response::new(());
@@ -57,38 +57,38 @@ pub(super) fn take(
     *response.status_mut() = status;
     keep_reason_phrase(
         &mut response,
-        head.start_line().get(REASON_OFFSET..).unwrap_or_default(),
+        head.start_line().get(REASON_PHRASE_OFFSET..).unwrap_or_default(),
     );
     let is_bodiless = is_head || has_no_content(status);
     match lines.filter(|_| !status.is_informational()) {
-        Some(lines) => split_headers(&head, is_bodiless, response.headers_mut(), lines)?,
+        Some(lines) => split_parsed_and_raw_headers(&head, is_bodiless, response.headers_mut(), lines)?,
         None => {
             head.fill(response.headers_mut(), EXTRA_HEADER_CAPACITY)?;
             remove_keep_alive(response.headers_mut());
         }
     }
-    let body = head.response_body(is_head, &RESPONSE_LIMITS);
-    scanner.release();
+    let body = head.response_body(is_head, &RESPONSE_HEAD_LIMITS);
+    scanner.free_field_spans();
     Ok(Some((response, body)))
 }
 
 /// Distributes the headers of `head` between `map` and the raw `lines`. For most responses the map stays empty.
-fn split_headers(
+fn split_parsed_and_raw_headers(
     head: &ParsedHead<'_>,
     is_bodiless: bool,
     map: &mut HeaderMap,
     lines: &mut HeaderLines,
 ) -> Result<(), Violation> {
-    *lines = take_lines(head.size() + ADDED_HEADER_BYTES);
-    let is_split = head.partition(map, lines, |name, value| match name {
+    *lines = take_header_buffer(head.size_bytes() + ADDED_HEADERS_CAPACITY_BYTES);
+    let is_split = head.partition_headers(map, lines, |name, value| match name {
         // The client connection frames the body again.
-        b"content-length" | b"transfer-encoding" if !is_bodiless => Some(FieldTarget::Discard),
+        b"content-length" | b"transfer-encoding" if !is_bodiless => Some(HeaderDestination::Discard),
         // Any other value may name a hop-by-hop header, which must then be removed.
         b"connection" => value
             .eq_ignore_ascii_case(b"keep-alive")
-            .then_some(FieldTarget::Discard),
-        _ if is_inspected_header(name) => Some(FieldTarget::Map),
-        _ => Some(FieldTarget::Line),
+            .then_some(HeaderDestination::Discard),
+        _ if is_inspected_header(name) => Some(HeaderDestination::HeaderMap),
+        _ => Some(HeaderDestination::SerializedLines),
     })?;
     if is_split {
         return Ok(());
@@ -136,7 +136,7 @@ mod tests {
         for cut in 0..head.len() {
             let mut unread = BytesMut::from(&head[..cut]);
             assert!(
-                take(&mut HeadScanner::for_responses(), &mut unread, false, None)
+                take_response_head(&mut HeadScanner::for_responses(), &mut unread, false, None)
                     .unwrap()
                     .is_none(),
                 "{cut}"
@@ -144,7 +144,7 @@ mod tests {
             assert_eq!(unread.len(), cut);
         }
         let mut unread = BytesMut::from(&[head, &b"body"[..]].concat()[..]);
-        let (response, _) = take(&mut HeadScanner::for_responses(), &mut unread, false, None)
+        let (response, _) = take_response_head(&mut HeadScanner::for_responses(), &mut unread, false, None)
             .unwrap()
             .unwrap();
         assert_eq!(unread, "body");
@@ -175,9 +175,10 @@ mod tests {
             ("HTTP/1.1 200 ", Version::HTTP_11, true),
         ] {
             let mut unread = BytesMut::from(format!("{line}\r\n\r\n").as_str());
-            let (response, _) = take(&mut HeadScanner::for_responses(), &mut unread, false, None)
-                .unwrap()
-                .unwrap();
+            let (response, _) =
+                take_response_head(&mut HeadScanner::for_responses(), &mut unread, false, None)
+                    .unwrap()
+                    .unwrap();
             assert_eq!(
                 (response.status().as_u16(), response.version()),
                 (200, version),
@@ -188,7 +189,7 @@ mod tests {
         }
     }
 
-    const FIELDS: [&str; 14] = [
+    const SAMPLE_HEADER_LINES: [&str; 14] = [
         "Server: a",
         "Set-Cookie:b=1",
         "set-cookie : b=2 ",
@@ -207,7 +208,7 @@ mod tests {
 
     /// Returns the headers of `head` that a client receives, by name.
     fn forwarded_headers(head: &str, mut lines: Option<HeaderLines>) -> Vec<String> {
-        let (mut response, _) = take(
+        let (mut response, _) = take_response_head(
             &mut HeadScanner::for_responses(),
             &mut head.into(),
             false,
@@ -240,7 +241,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_client_gets_the_same_fields_by_lines_as_by_a_map(fields in prop::collection::vec(prop::sample::select(&FIELDS[..]), 1..8)) {
+        fn a_client_gets_the_same_fields_by_lines_as_by_a_map(fields in prop::collection::vec(prop::sample::select(&SAMPLE_HEADER_LINES[..]), 1..8)) {
             let head = format!("HTTP/1.1 200 OK\r\n{}\r\n\r\n", fields.join("\r\n"));
             prop_assert_eq!(forwarded_headers(&head, Some(HeaderLines::new())), forwarded_headers(&head, None));
         }

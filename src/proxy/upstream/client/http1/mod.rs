@@ -26,8 +26,8 @@ use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use tokio::io::{AsyncRead, ReadBuf};
 
-use super::connection_count::ConnectionGuard;
-use super::late_upload::LateUpload;
+use super::connection_count::ConnectionCountGuard;
+use super::late_upload::UploadAfterResponse;
 use super::message::{SendError, SendOptions, SendResult};
 use super::socket::UpstreamStream;
 use crate::protocol::body::RequestBody;
@@ -46,12 +46,12 @@ pub(crate) struct Http1Connection(Rc<RefCell<SharedIo>>);
 
 impl Http1Connection {
     /// Wraps `stream`. The guard counts the connection while it is open.
-    pub(crate) fn new(stream: UpstreamStream, guard: Option<ConnectionGuard>) -> Self {
+    pub(crate) fn new(stream: UpstreamStream, guard: Option<ConnectionCountGuard>) -> Self {
         Self(Rc::new(RefCell::new(SharedIo::new(stream, guard))))
     }
 
     /// Whether the last exchange has ended in both directions.
-    pub(crate) fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready_for_request(&self) -> bool {
         self.0.borrow().upload_task.is_none()
     }
 
@@ -64,9 +64,9 @@ impl Http1Connection {
     pub(crate) fn is_unusable(&self) -> bool {
         let mut shared = self.0.borrow_mut();
         shared.is_closing
-            || !shared.unread.bytes.is_empty()
+            || !shared.read_buffer.bytes.is_empty()
             || shared
-                .poll_response(&mut Context::from_waker(Waker::noop()))
+                .poll_read_response_start(&mut Context::from_waker(Waker::noop()))
                 .is_ready()
     }
 
@@ -81,11 +81,11 @@ impl Http1Connection {
     }
 
     /// Waits for the rest of the request body, and closes the connection if that stalls. Returns whether the body ended.
-    pub(crate) fn supervise_upload(&self, upload: LateUpload) -> impl Future<Output = bool> + use<> {
+    pub(crate) fn supervise_upload(&self, upload: UploadAfterResponse) -> impl Future<Output = bool> + use<> {
         let shared = Rc::clone(&self.0);
         async move {
-            let ended = poll_fn(|cx| shared.borrow_mut().poll_uploaded(cx));
-            let has_ended = upload.supervise(ended).await;
+            let ended = poll_fn(|cx| shared.borrow_mut().poll_upload_done(cx));
+            let has_ended = upload.wait_unless_stalled(ended).await;
             if !has_ended {
                 let closed = shared.borrow_mut().close();
                 drop(closed);
@@ -95,7 +95,7 @@ impl Http1Connection {
     }
 
     /// Starts a request with `head` and `body`. The returned future resolves to the response headers.
-    pub(crate) fn exchange<B>(
+    pub(crate) fn start_exchange<B>(
         &self,
         head: &Request<B>,
         body: RequestBody,
@@ -104,15 +104,15 @@ impl Http1Connection {
         let mut shared = self.0.borrow_mut();
         shared.begin_request();
         Exchange {
-            upload: Some(Upload::begin(
+            upload: Some(Upload::begin_request(
                 head,
-                &options.header_lines,
+                &options.extra_header_lines,
                 body,
-                &mut shared.unsent,
+                &mut shared.write_buffer,
             )),
-            is_head: head.method() == Method::HEAD,
+            is_head_request: head.method() == Method::HEAD,
             interim_responder: options.interim_responder.clone(),
-            header_lines: options.allows_raw_lines.then(HeaderLines::new),
+            header_lines: options.allows_raw_response_headers.then(HeaderLines::new),
             shared: Rc::clone(&self.0),
         }
     }
@@ -128,8 +128,8 @@ impl Http1Connection {
     pub(crate) fn into_tunnel(self) -> Option<TunnelStream> {
         let mut shared = self.0.borrow_mut();
         // A tunnel does not count toward `connections_max`, which limits requests. Its client connection is limited instead.
-        let (stream, _open) = shared.take()?;
-        let unread = Bytes::copy_from_slice(&shared.unread.bytes);
+        let (stream, _open) = shared.take_stream()?;
+        let unread = Bytes::copy_from_slice(&shared.read_buffer.bytes);
         Some(TunnelStream { unread, stream })
     }
 
@@ -150,7 +150,7 @@ pub(crate) struct Exchange {
     shared: Rc<RefCell<SharedIo>>,
     /// The rest of the request; `None` once all of it is sent.
     upload: Option<Upload>,
-    is_head: bool,
+    is_head_request: bool,
     interim_responder: Option<Arc<Responder>>,
     header_lines: Option<HeaderLines>,
 }
@@ -169,22 +169,22 @@ impl Exchange {
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<Http1Body>, TransportError>> {
         let shared = &mut *self.shared.borrow_mut();
         if let Some(upload) = &mut self.upload
-            && upload.poll(shared, cx)?.is_ready()
+            && upload.poll_send_body(shared, cx)?.is_ready()
         {
             self.upload = None;
         }
         loop {
-            if shared.unread.bytes.is_empty() && ready!(shared.poll_response(cx))? == 0 {
+            if shared.read_buffer.bytes.is_empty() && ready!(shared.poll_read_response_start(cx))? == 0 {
                 return Poll::Ready(Err(TransportError::Closed));
             }
-            let taken = head::take(
+            let taken = head::take_response_head(
                 &mut shared.scanner,
-                &mut shared.unread.bytes,
-                self.is_head,
+                &mut shared.read_buffer.bytes,
+                self.is_head_request,
                 self.header_lines.as_mut(),
             );
             let Some((response, body)) = taken.map_err(io::Error::from)? else {
-                if ready!(shared.poll_fill(cx))? == 0 {
+                if ready!(shared.poll_fill_read_buffer(cx))? == 0 {
                     return Poll::Ready(Err(TransportError::Closed));
                 }
                 continue;
@@ -196,12 +196,12 @@ impl Exchange {
                 }
                 continue;
             }
-            shared.on_response(&response, &body);
+            shared.on_response_head(&response, &body);
             if body.is_done() {
-                shared.unread.end_message();
+                shared.read_buffer.end_message();
             }
             if let Some(upload) = self.upload.take() {
-                shared.upload_task = Some(tokio::task::spawn_local(upload::finish(
+                shared.upload_task = Some(tokio::task::spawn_local(upload::finish_upload(
                     upload,
                     Rc::clone(&self.shared),
                 )));

@@ -10,11 +10,11 @@ use tokio::task::JoinHandle;
 
 use crate::protocol::headers::hop_by_hop::has_connection_close;
 use crate::protocol::http1::{BodyReader, HeadScanner, ReadBuffer, WriteBuffer};
-use crate::upstream::client::connection_count::ConnectionGuard;
+use crate::upstream::client::connection_count::ConnectionCountGuard;
 use crate::upstream::client::socket::UpstreamStream;
 
 /// An open connection, with the guard that counts it.
-pub(super) type CountedStream = (UpstreamStream, Option<ConnectionGuard>);
+pub(super) type CountedStream = (UpstreamStream, Option<ConnectionCountGuard>);
 
 /// The stream, buffers and upload state of an HTTP/1 connection.
 pub(super) struct SharedIo {
@@ -22,9 +22,9 @@ pub(super) struct SharedIo {
     stream: Option<CountedStream>,
     pub(super) scanner: HeadScanner,
     /// The bytes received from the server and not yet consumed.
-    pub(super) unread: ReadBuffer,
+    pub(super) read_buffer: ReadBuffer,
     /// The bytes waiting to be written to the server.
-    pub(super) unsent: WriteBuffer,
+    pub(super) write_buffer: WriteBuffer,
     /// The task that sends the rest of the request body while the response is read.
     pub(super) upload_task: Option<JoinHandle<()>>,
     /// The waker of the task that reads the response or waits for the upload.
@@ -35,12 +35,12 @@ pub(super) struct SharedIo {
 }
 
 impl SharedIo {
-    pub(super) fn new(stream: UpstreamStream, guard: Option<ConnectionGuard>) -> Self {
+    pub(super) fn new(stream: UpstreamStream, guard: Option<ConnectionCountGuard>) -> Self {
         Self {
             stream: Some((stream, guard)),
             scanner: HeadScanner::for_responses(),
-            unread: ReadBuffer::for_responses(),
-            unsent: WriteBuffer::default(),
+            read_buffer: ReadBuffer::for_responses(),
+            write_buffer: WriteBuffer::default(),
             upload_task: None,
             reader_waker: None,
             is_closing: false,
@@ -56,27 +56,27 @@ impl SharedIo {
     }
 
     /// Updates the connection's state from the response headers.
-    pub(super) fn on_response(&mut self, response: &Response<()>, body: &BodyReader) {
+    pub(super) fn on_response_head(&mut self, response: &Response<()>, body: &BodyReader) {
         let is_http10 = response.version() < Version::HTTP_11;
         self.is_closing |=
             is_http10 || matches!(body, BodyReader::UntilClose) || has_connection_close(response.headers());
         if let BodyReader::Length(bytes) = *body {
-            self.unread.expect_body(bytes);
+            self.read_buffer.prepare_for_body(bytes);
         }
     }
 
-    /// Like [`Self::poll_fill`], between responses. It takes no buffer while a plain connection has nothing to read.
-    pub(super) fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    /// Like [`Self::poll_fill_read_buffer`], between responses. It takes no buffer while a plain connection has nothing to read.
+    pub(super) fn poll_read_response_start(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if let Some((UpstreamStream::Plain(wire), _)) = &self.stream {
             ready!(wire.socket.poll_readable(cx));
         }
-        self.poll_fill(cx)
+        self.poll_fill_read_buffer(cx)
     }
 
     /// Reads more bytes from the server. Zero bytes mean the end of the stream.
-    pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    pub(super) fn poll_fill_read_buffer(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let (stream, _) = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
-        let polled = self.unread.poll_fill(stream, cx);
+        let polled = self.read_buffer.poll_fill(stream, cx);
         if polled.is_pending() && self.upload_task.is_some() {
             self.reader_waker = Some(cx.waker().clone());
         }
@@ -84,7 +84,7 @@ impl SharedIo {
     }
 
     /// Ready when no request body is being sent.
-    pub(super) fn poll_uploaded(&mut self, cx: &Context<'_>) -> Poll<()> {
+    pub(super) fn poll_upload_done(&mut self, cx: &Context<'_>) -> Poll<()> {
         if self.upload_task.is_none() {
             return Poll::Ready(());
         }
@@ -109,16 +109,16 @@ impl SharedIo {
     /// error: the rest of the request is discarded, and reading finds the response or the failure.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let (stream, _) = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
-        if ready!(self.unsent.poll_flush(stream, cx)).is_err() {
+        if ready!(self.write_buffer.poll_flush(stream, cx)).is_err() {
             (self.has_write_failed, self.is_closing) = (true, true);
-            self.unsent = WriteBuffer::default();
+            self.write_buffer = WriteBuffer::default();
         }
         Poll::Ready(Ok(()))
     }
 
     /// Shuts the connection down. Dropping the result closes it, and must happen after all borrows have ended.
     pub(super) fn close(&mut self) -> Option<CountedStream> {
-        let mut opened = self.take();
+        let mut opened = self.take_stream();
         if let Some((stream, _)) = &mut opened {
             // Sends a TLS close_notify if that is possible without waiting.
             let _ = Pin::new(stream).poll_shutdown(&mut Context::from_waker(Waker::noop()));
@@ -127,7 +127,7 @@ impl SharedIo {
     }
 
     /// Aborts any upload, and takes the connection out for another use.
-    pub(super) fn take(&mut self) -> Option<CountedStream> {
+    pub(super) fn take_stream(&mut self) -> Option<CountedStream> {
         if let Some(uploading) = self.upload_task.take() {
             uploading.abort();
         }

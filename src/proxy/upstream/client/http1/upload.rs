@@ -25,7 +25,7 @@ pub(super) struct Upload {
 
 impl Upload {
     /// Puts the head of `request` and its `lines` into `unsent`, with the framing that `body` needs.
-    pub(super) fn begin<B>(
+    pub(super) fn begin_request<B>(
         request: &Request<B>,
         lines: &[u8],
         body: RequestBody,
@@ -41,7 +41,7 @@ impl Upload {
             (Encoder::Length(length.unwrap_or(0)), header::TRANSFER_ENCODING)
         };
         let text = unsent.buffer_mut();
-        head::write(request, &omitted, text);
+        head::write_request_head(request, &omitted, text);
         text.extend_from_slice(lines);
         if let Encoder::Length(length) = encoder
             && !headers.contains_key(header::CONTENT_LENGTH)
@@ -57,14 +57,14 @@ impl Upload {
     ///
     /// # Errors
     /// The body failed, or its length differs from the declared one.
-    pub(super) fn poll(
+    pub(super) fn poll_send_body(
         &mut self,
         shared: &mut SharedIo,
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), TransportError>> {
         loop {
             let mut is_body_pending = false;
-            while !self.encoder.is_done() && shared.unsent.has_capacity() {
+            while !self.encoder.is_done() && shared.write_buffer.has_capacity() {
                 let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) else {
                     is_body_pending = true;
                     break;
@@ -72,7 +72,7 @@ impl Upload {
                 let is_last = self.body.is_end_stream();
                 let put = self
                     .encoder
-                    .encode(frame.transpose()?, is_last, &mut shared.unsent);
+                    .encode(frame.transpose()?, is_last, &mut shared.write_buffer);
                 put.map_err(|_| TransportError::BodyTooShort)?;
             }
             ready!(shared.poll_flush(cx))?;
@@ -88,8 +88,8 @@ impl Upload {
 }
 
 /// Sends the rest of a request whose response has begun. Closes the connection if that fails.
-pub(super) async fn finish(mut upload: Upload, shared: Rc<RefCell<SharedIo>>) {
-    let sent = poll_fn(|cx| upload.poll(&mut shared.borrow_mut(), cx)).await;
+pub(super) async fn finish_upload(mut upload: Upload, shared: Rc<RefCell<SharedIo>>) {
+    let sent = poll_fn(|cx| upload.poll_send_body(&mut shared.borrow_mut(), cx)).await;
     shared.borrow_mut().end_upload();
     if sent.is_err() {
         let closed = shared.borrow_mut().close();

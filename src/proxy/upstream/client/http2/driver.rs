@@ -14,18 +14,18 @@ use h2::{Ping, PingPong};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::Sender;
+use super::RequestSender;
 use super::multiplexed::{Http2Connection, STREAMS_MAX};
 use crate::protocol::http2::{
-    BudgetedIo, DATA_FRAME_BUDGET, RESET_STREAMS_MAX, RecvBodies, SEND_BUFFER_BYTES,
+    BUFFERED_DATA_FRAME_BUDGET, BudgetedIo, ConnectionRecvBodies, RESET_STREAMS_MAX, SEND_BUFFER_BYTES,
 };
-use crate::upstream::client::connection_count::ConnectionGuard;
+use crate::upstream::client::connection_count::ConnectionCountGuard;
 use crate::upstream::client::message::RESPONSE_HEAD_BYTES_MAX;
 
 /// Receive window of a stream: 256 MB/s at a round-trip time of 0.5 ms. A slow client makes Weir buffer this much.
-const STREAM_WINDOW: u32 = 128 << 10;
+const STREAM_RECV_WINDOW_BYTES: u32 = 128 << 10;
 /// The receive window of a connection. It covers all streams, so that slow clients cannot block the others.
-const CONNECTION_WINDOW: u32 = STREAM_WINDOW * STREAMS_MAX as u32;
+const CONNECTION_RECV_WINDOW_BYTES: u32 = STREAM_RECV_WINDOW_BYTES * STREAMS_MAX as u32;
 
 /// A server that has not raised the stream limit within this time is assumed to allow one stream.
 const SETTINGS_TIMEOUT: Duration = Duration::from_millis(100);
@@ -39,14 +39,14 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// The I/O side of a connection.
 pub(crate) struct Driver<T> {
     connection: Connection<BudgetedIo<T>, Bytes>,
-    recv_bodies: Rc<RecvBodies>,
+    recv_bodies: Rc<ConnectionRecvBodies>,
     keepalive: Option<Keepalive>,
 }
 
 struct Keepalive {
     pings: PingPong,
     timer: Pin<Box<Sleep>>,
-    last_read: Instant,
+    last_read_at: Instant,
 }
 
 /// Starts HTTP/2 over `io`.
@@ -55,15 +55,15 @@ struct Keepalive {
 /// The preface could not be written.
 pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
     io: T,
-) -> Result<(Sender, Driver<T>), h2::Error> {
-    let recv_bodies = Rc::<RecvBodies>::default();
+) -> Result<(RequestSender, Driver<T>), h2::Error> {
+    let recv_bodies = Rc::<ConnectionRecvBodies>::default();
     let (requests, mut connection) = Builder::new()
         .enable_push(false)
-        .initial_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
+        .initial_window_size(STREAM_RECV_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_RECV_WINDOW_BYTES)
         .max_header_list_size(RESPONSE_HEAD_BYTES_MAX)
         .max_send_buffer_size(SEND_BUFFER_BYTES)
-        .data_frame_budget(DATA_FRAME_BUDGET)
+        .data_frame_budget(BUFFERED_DATA_FRAME_BUDGET)
         .max_concurrent_reset_streams(RESET_STREAMS_MAX)
         // h2 counts late frames of canceled streams as errors, so any limit would let clients close a shared connection.
         .max_local_error_reset_streams(None)
@@ -74,7 +74,7 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
     let keepalive = connection.ping_pong().map(|pings| Keepalive {
         pings,
         timer: Box::pin(sleep(PING_INTERVAL)),
-        last_read: Instant::now(),
+        last_read_at: Instant::now(),
     });
     let driver = Driver {
         connection,
@@ -82,8 +82,8 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
         keepalive,
     };
     Ok((
-        Sender {
-            requests,
+        RequestSender {
+            h2_sender: requests,
             recv_bodies,
         },
         driver,
@@ -92,14 +92,18 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
     /// Runs the connection to its end, and tells the pool how many streams the server allows.
-    pub(crate) async fn run(mut self, shared: Weak<Http2Connection>, mut guard: Option<ConnectionGuard>) {
+    pub(crate) async fn run(
+        mut self,
+        shared: Weak<Http2Connection>,
+        mut guard: Option<ConnectionCountGuard>,
+    ) {
         let mut settings_timeout = pin!(sleep(SETTINGS_TIMEOUT));
         let ended = poll_fn(|cx| {
             let polled = self.poll(cx);
             match (shared.upgrade().filter(|shared| !shared.is_closed()), &guard) {
                 (Some(shared), Some(guard)) => {
                     shared.set_streams_max(self.connection.max_concurrent_send_streams(), &guard.queue);
-                    if !shared.has_settings() && settings_timeout.as_mut().poll(cx).is_ready() {
+                    if !shared.is_stream_limit_known() && settings_timeout.as_mut().poll(cx).is_ready() {
                         shared.end_settings_wait(&guard.queue);
                     }
                 }
@@ -115,10 +119,10 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         let polled = Pin::new(&mut self.connection).poll(cx);
-        let has_read = self.recv_bodies.end_poll() > 0;
+        let has_read = self.recv_bodies.finish_connection_poll() > 0;
         match &mut self.keepalive {
             Some(keepalive) if polled.is_pending() => {
-                ready!(keepalive.poll_expired(has_read, cx));
+                ready!(keepalive.poll_ping_timeout(has_read, cx));
                 weir_telemetry::log::debug!("upstream connection did not answer a PING");
                 Poll::Ready(Ok(()))
             }
@@ -129,13 +133,13 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
 
 impl Keepalive {
     /// Ready when the server has been silent through a PING and its timeout.
-    fn poll_expired(&mut self, has_read: bool, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_ping_timeout(&mut self, has_read: bool, cx: &mut Context<'_>) -> Poll<()> {
         if has_read {
-            self.last_read = Instant::now();
+            self.last_read_at = Instant::now();
         }
         loop {
             ready!(self.timer.as_mut().poll(cx));
-            let (fired, ping_at) = (self.timer.deadline(), self.last_read + PING_INTERVAL);
+            let (fired, ping_at) = (self.timer.deadline(), self.last_read_at + PING_INTERVAL);
             if fired < ping_at {
                 self.timer.as_mut().reset(ping_at);
             } else if fired < ping_at + PING_TIMEOUT {
@@ -160,10 +164,10 @@ mod tests {
     use super::*;
     use crate::protocol::body::request::RequestBody;
     use crate::upstream::client::message::SendError;
-    use crate::upstream::error::{LossReason, UpstreamError};
+    use crate::upstream::error::{RequestLossReason, UpstreamError};
 
     /// Sends a request that gets no response. Returns how it was lost, and after how many seconds.
-    async fn lose_request(io: DuplexStream) -> (Option<LossReason>, u64) {
+    async fn send_unanswered_request(io: DuplexStream) -> (Option<RequestLossReason>, u64) {
         let (sender, driver) = handshake(io).await.unwrap();
         spawn_local(driver.run(Weak::new(), None));
         let request = Request::get("http://a/").body(RequestBody::Empty).unwrap();
@@ -172,7 +176,7 @@ mod tests {
             panic!("the request did not fail");
         };
         (
-            LossReason::from_error(&UpstreamError::Broken(fault)),
+            RequestLossReason::from_error(&UpstreamError::ConnectionBroken(fault)),
             sent.elapsed().as_secs(),
         )
     }
@@ -188,9 +192,9 @@ mod tests {
                 // Kept open, and never read again.
                 (connection, request)
             };
-            let both = async { tokio::join!(server, lose_request(near)) };
+            let both = async { tokio::join!(server, send_unanswered_request(near)) };
             let (_server, lost) = LocalSet::new().run_until(both).await;
-            assert_eq!(lost, (Some(LossReason::Unknown), closed_after));
+            assert_eq!(lost, (Some(RequestLossReason::Unknown), closed_after));
         }
     }
 }

@@ -14,9 +14,9 @@ use crate::transport::write_through::write_through;
 
 /// The time of the first request since the server last sent any data.
 #[derive(Default)]
-pub(crate) struct SilenceTimer(Cell<Option<Instant>>);
+pub(crate) struct ServerSilenceTimer(Cell<Option<Instant>>);
 
-impl SilenceTimer {
+impl ServerSilenceTimer {
     /// Records a request at `now`, unless the timer is already running.
     pub(crate) fn start(&self, now: Instant) {
         if self.0.get().is_none() {
@@ -30,19 +30,19 @@ impl SilenceTimer {
     }
 }
 
-/// A stream wrapper that clears a [`SilenceTimer`] on every completed read.
+/// A stream wrapper that clears a [`ServerSilenceTimer`] on every completed read.
 pub(crate) struct ReadMonitor<T> {
     io: T,
-    silence: Rc<SilenceTimer>,
+    silence_timer: Rc<ServerSilenceTimer>,
 }
 
 impl<T> ReadMonitor<T> {
     /// Wraps `io`, and returns the timer that its reads clear.
-    pub(crate) fn new(io: T) -> (Self, Rc<SilenceTimer>) {
-        let silence = Rc::<SilenceTimer>::default();
+    pub(crate) fn new(io: T) -> (Self, Rc<ServerSilenceTimer>) {
+        let silence = Rc::<ServerSilenceTimer>::default();
         let monitor = Self {
             io,
-            silence: Rc::clone(&silence),
+            silence_timer: Rc::clone(&silence),
         };
         (monitor, silence)
     }
@@ -53,7 +53,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for ReadMonitor<T> {
         let this = self.get_mut();
         let polled = Pin::new(&mut this.io).poll_read(cx, buf);
         if polled.is_ready() {
-            this.silence.0.set(None);
+            this.silence_timer.0.set(None);
         }
         polled
     }

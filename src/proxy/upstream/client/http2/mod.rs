@@ -26,25 +26,25 @@ use tokio::task::JoinHandle;
 use super::message::{SendError, SendResult, UpstreamBody};
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
-use crate::protocol::http2::{BodySender, RecvBodies, Responder};
+use crate::protocol::http2::{BodySender, ConnectionRecvBodies, Responder};
 
 pub(crate) use driver::handshake;
 
 /// Opens streams on one connection. The connection closes after this and all its streams are dropped.
-pub(crate) struct Sender {
-    requests: SendRequest<Bytes>,
-    recv_bodies: Rc<RecvBodies>,
+pub(crate) struct RequestSender {
+    h2_sender: SendRequest<Bytes>,
+    recv_bodies: Rc<ConnectionRecvBodies>,
 }
 
 /// The task that sends the rest of a request body. Dropping this cancels it.
 #[derive(Default)]
 pub(crate) struct UploadTask(RefCell<Option<JoinHandle<()>>>);
 
-impl Sender {
+impl RequestSender {
     /// Whether the connection has failed, received GOAWAY or used up its stream IDs.
     pub(crate) fn is_closed(&self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
-        matches!(self.requests.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
+        matches!(self.h2_sender.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
     }
 
     /// Sends `request`, and returns a future for the response headers. Interim responses go to `hints`.
@@ -59,7 +59,7 @@ impl Sender {
         async move {
             let mut response = response?;
             let response = poll_fn(|cx| poll_response(&mut response, hints.as_deref(), cx)).await;
-            let (head, body) = response.map_err(send_error)?.into_parts();
+            let (head, body) = response.map_err(to_send_error)?.into_parts();
             let length = content_length(&head.headers);
             let body = UpstreamBody::Http2(recv_bodies.register(body, length));
             Ok(Response::from_parts(head, body))
@@ -73,9 +73,9 @@ impl Sender {
         let (head, body) = request.into_parts();
         let is_empty = body.is_end_stream();
         // A clone has no stream waiting to open, so h2 queues this one if the server has lowered its limit.
-        let mut requests = self.requests.clone();
+        let mut requests = self.h2_sender.clone();
         let opened = requests.send_request(Request::from_parts(head, ()), is_empty);
-        let (response, stream) = opened.map_err(send_error)?;
+        let (response, stream) = opened.map_err(to_send_error)?;
         if !is_empty {
             upload.start(stream, body);
         }
@@ -115,7 +115,7 @@ impl Drop for UploadTask {
     }
 }
 
-fn send_error(error: h2::Error) -> SendError {
+fn to_send_error(error: h2::Error) -> SendError {
     SendError::Failed(error.into())
 }
 

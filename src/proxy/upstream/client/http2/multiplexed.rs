@@ -13,7 +13,7 @@ use http::Request;
 use crate::protocol::body::RequestBody;
 use crate::protocol::http2::Responder;
 use crate::upstream::client::http2;
-use crate::upstream::client::http2::liveness::SilenceTimer;
+use crate::upstream::client::http2::liveness::ServerSilenceTimer;
 use crate::upstream::client::message::SendResult;
 use crate::upstream::client::pending_queue::PendingQueue;
 
@@ -27,18 +27,18 @@ pub(crate) fn is_past(until: Option<Instant>) -> bool {
 
 /// An HTTP/2 connection that several requests share.
 pub(crate) struct Http2Connection {
-    pub(crate) sender: http2::Sender,
+    pub(crate) sender: http2::RequestSender,
     pub(crate) active_streams: Cell<usize>,
     /// The number of concurrent streams that the server allows; one until its SETTINGS arrive.
     pub(crate) streams_max: Cell<usize>,
     /// Whether the server has announced its stream limit, or the wait for it has timed out.
-    pub(crate) has_settings: Cell<bool>,
+    pub(crate) is_stream_limit_known: Cell<bool>,
     /// Whether the server has sent GOAWAY.
-    pub(crate) has_goaway: Cell<bool>,
+    pub(crate) has_received_goaway: Cell<bool>,
     /// Tracks the server's silence. If it lasts for the response timeout, the connection gets no requests until the server
     /// sends data.
-    pub(crate) silence: Rc<SilenceTimer>,
-    pub(crate) silence_max: Duration,
+    pub(crate) silence_timer: Rc<ServerSilenceTimer>,
+    pub(crate) server_silence_max: Duration,
     pub(crate) idle_since_tick: Cell<u32>,
     /// The time at which the connection expires if it stays idle.
     pub(crate) idle_deadline: Cell<Option<Instant>>,
@@ -46,8 +46,8 @@ pub(crate) struct Http2Connection {
 
 impl Http2Connection {
     /// Whether the server's stream limit is known.
-    pub(crate) fn has_settings(&self) -> bool {
-        self.has_settings.get()
+    pub(crate) fn is_stream_limit_known(&self) -> bool {
+        self.is_stream_limit_known.get()
     }
 
     /// Whether h2 opens no further streams.
@@ -62,8 +62,8 @@ impl Http2Connection {
     /// Whether the connection is known to accept no further requests.
     fn is_closing(&self) -> bool {
         self.sender.is_closed()
-            || self.has_goaway.get()
-            || self.silence.exceeds(self.silence_max)
+            || self.has_received_goaway.get()
+            || self.silence_timer.exceeds(self.server_silence_max)
             || self.is_idle_expired()
     }
 
@@ -87,7 +87,7 @@ impl Http2Connection {
 
     /// Stops waiting for the server's settings, and wakes `pending`.
     pub(super) fn end_settings_wait(&self, pending: &PendingQueue) {
-        self.has_settings.set(true);
+        self.is_stream_limit_known.set(true);
         pending.wake_all();
     }
 
@@ -99,7 +99,7 @@ impl Http2Connection {
         upload: &http2::UploadTask,
         now: Instant,
     ) -> impl Future<Output = SendResult> + use<> {
-        self.silence.start(now);
+        self.silence_timer.start(now);
         self.sender.send(request, hints, upload)
     }
 }

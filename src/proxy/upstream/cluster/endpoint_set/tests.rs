@@ -10,84 +10,87 @@ use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn endpoints(upstream: &str) -> EndpointSet {
+fn endpoint_set_from_yaml(upstream: &str) -> EndpointSet {
     let yaml = format!("node_id: a\nupstreams: [{{name: u, {upstream}}}]\n");
     let config = Config::from_yaml("test", &yaml).unwrap();
     EndpointSet::new(&Arc::new(config.upstreams[0].clone()))
 }
 
 /// Parses IP addresses, and adds the default port of targets.
-fn ips(texts: &[&str]) -> Vec<SocketAddr> {
+fn parse_addresses(texts: &[&str]) -> Vec<SocketAddr> {
     let address = |text: &&str| SocketAddr::new(text.parse().unwrap(), 80);
     texts.iter().map(address).collect()
 }
 
-fn statuses(endpoints: &EndpointSet) -> Vec<(String, EndpointStatus)> {
+fn endpoint_statuses(endpoints: &EndpointSet) -> Vec<(String, EndpointStatus)> {
     let states = endpoints.snapshot().endpoints;
     let state = |state: EndpointState| (state.endpoint.address.ip().to_string(), state.status);
     states.into_iter().map(state).collect()
 }
 
-fn nth(endpoints: &EndpointSet, index: usize) -> Arc<Endpoint> {
+fn nth_endpoint(endpoints: &EndpointSet, index: usize) -> Arc<Endpoint> {
     Arc::clone(&endpoints.snapshot().endpoints[index].endpoint)
 }
 
 #[test]
 fn a_name_becomes_as_many_endpoints_as_it_has_addresses_and_those_that_stay_keep_their_standing() {
-    let mut endpoints = endpoints("targets: ['http://a.test', 'http://10.0.0.9']");
+    let mut endpoints = endpoint_set_from_yaml("targets: ['http://a.test', 'http://10.0.0.9']");
     let now = Instant::now();
-    assert_eq!(statuses(&endpoints).len(), 1);
-    assert!(endpoints.set_addresses(0, &ips(&["10.0.0.2", "10.0.0.1"]), now));
+    assert_eq!(endpoint_statuses(&endpoints).len(), 1);
+    assert!(endpoints.set_addresses(0, &parse_addresses(&["10.0.0.2", "10.0.0.1"]), now));
     // Rotated: the same.
-    assert!(!endpoints.set_addresses(0, &ips(&["10.0.0.1", "10.0.0.2", "10.0.0.1"]), now));
-    let second = nth(&endpoints, 1);
+    assert!(!endpoints.set_addresses(0, &parse_addresses(&["10.0.0.1", "10.0.0.2", "10.0.0.1"]), now));
+    let second = nth_endpoint(&endpoints, 1);
     assert!(endpoints.eject(&second, now));
-    assert!(endpoints.set_addresses(0, &ips(&["10.0.0.2", "10.0.0.3"]), now));
+    assert!(endpoints.set_addresses(0, &parse_addresses(&["10.0.0.2", "10.0.0.3"]), now));
     let expected = [
         ("10.0.0.2".to_owned(), EndpointStatus::Ejected),
         ("10.0.0.3".to_owned(), EndpointStatus::Healthy),
         ("10.0.0.9".to_owned(), EndpointStatus::Healthy),
     ];
-    assert_eq!(statuses(&endpoints), expected);
-    assert!(Arc::ptr_eq(&second, &nth(&endpoints, 0)));
+    assert_eq!(endpoint_statuses(&endpoints), expected);
+    assert!(Arc::ptr_eq(&second, &nth_endpoint(&endpoints, 0)));
     // A name server that fails takes nothing away.
     assert!(!endpoints.record_lookup_failure(0));
-    assert_eq!(statuses(&endpoints), expected);
+    assert_eq!(endpoint_statuses(&endpoints), expected);
 }
 
 #[test]
 fn an_upstream_resolves_until_every_name_has_been_looked_up_or_one_has_addresses() {
-    let mut endpoints = endpoints("targets: ['http://a.test', 'http://b.test']");
-    assert!(endpoints.snapshot().is_resolving);
-    assert!(endpoints.record_lookup_failure(0) && endpoints.snapshot().is_resolving);
-    assert!(endpoints.record_lookup_failure(1) && !endpoints.snapshot().is_resolving);
-    assert!(endpoints.set_addresses(1, &ips(&["::1"]), Instant::now()));
-    assert_eq!(nth(&endpoints, 0).name, "b.test:80 (::1)");
+    let mut endpoints = endpoint_set_from_yaml("targets: ['http://a.test', 'http://b.test']");
+    assert!(endpoints.snapshot().is_awaiting_first_lookup);
+    assert!(endpoints.record_lookup_failure(0) && endpoints.snapshot().is_awaiting_first_lookup);
+    assert!(endpoints.record_lookup_failure(1) && !endpoints.snapshot().is_awaiting_first_lookup);
+    assert!(endpoints.set_addresses(1, &parse_addresses(&["::1"]), Instant::now()));
+    assert_eq!(nth_endpoint(&endpoints, 0).name, "b.test:80 (::1)");
 }
 
 #[test]
 fn what_fails_is_left_out_within_the_share_and_comes_back_when_its_time_is_over() {
-    let mut endpoints = endpoints(
+    let mut endpoints = endpoint_set_from_yaml(
         "targets: ['http://10.0.0.1', 'http://10.0.0.2'], ejection: {base_time: 10s, share_max: 0.5}",
     );
     let now = Instant::now();
-    let (first, second) = (nth(&endpoints, 0), nth(&endpoints, 1));
+    let (first, second) = (nth_endpoint(&endpoints, 0), nth_endpoint(&endpoints, 1));
     assert!(endpoints.eject(&first, now) && !endpoints.eject(&first, now));
     assert!(!endpoints.eject(&second, now));
     assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [0, 20]);
-    assert_eq!(endpoints.snapshot().next_readmission, Some(now + 10 * SECOND));
-    assert!(!endpoints.end_ejections(now + 9 * SECOND) && endpoints.end_ejections(now + 10 * SECOND));
+    assert_eq!(endpoints.snapshot().next_readmission_at, Some(now + 10 * SECOND));
+    assert!(
+        !endpoints.end_expired_ejections(now + 9 * SECOND)
+            && endpoints.end_expired_ejections(now + 10 * SECOND)
+    );
     assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 20]);
 }
 
 #[test]
 fn when_none_stands_well_all_are_used() {
-    let mut endpoints = endpoints(
+    let mut endpoints = endpoint_set_from_yaml(
         "targets: ['http://10.0.0.1', {url: 'http://10.0.0.2', weight: 3}], health: {path: /}, \
          ejection: {share_max: 1}",
     );
     let now = Instant::now();
-    let (first, second) = (nth(&endpoints, 0), nth(&endpoints, 1));
+    let (first, second) = (nth_endpoint(&endpoints, 0), nth_endpoint(&endpoints, 1));
     assert!(endpoints.record_health_check(&first, false, now));
     assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [0, 60]);
     assert!(endpoints.eject(&second, now));
@@ -97,15 +100,15 @@ fn when_none_stands_well_all_are_used() {
 
 #[test]
 fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
-    let mut endpoints = endpoints(
+    let mut endpoints = endpoint_set_from_yaml(
         "targets: ['http://a.test', 'http://10.0.0.9'], slow_start: 20s, ejection: {base_time: 1s}",
     );
     let (now, slow) = (Instant::now(), 20 * SECOND);
-    endpoints.set_addresses(0, &ips(&["10.0.0.1"]), now);
+    endpoints.set_addresses(0, &parse_addresses(&["10.0.0.1"]), now);
     assert_eq!(endpoints.snapshot().weights(slow, now).values, [20, 20]);
-    assert!(endpoints.eject(&nth(&endpoints, 0), now));
+    assert!(endpoints.eject(&nth_endpoint(&endpoints, 0), now));
     let back = now + SECOND;
-    assert!(endpoints.end_ejections(back));
+    assert!(endpoints.end_expired_ejections(back));
     let at = |after: Duration| endpoints.snapshot().weights(slow, back + after);
     assert_eq!(
         (at(Duration::ZERO).values, at(Duration::ZERO).valid_until),
@@ -114,7 +117,7 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
     assert_eq!(at(10 * SECOND).values, [10, 20]);
     assert_eq!((at(slow).values, at(slow).valid_until), (vec![20, 20], None));
     // So does an address that joins later.
-    endpoints.set_addresses(0, &ips(&["10.0.0.1", "10.0.0.2"]), back + slow);
+    endpoints.set_addresses(0, &parse_addresses(&["10.0.0.1", "10.0.0.2"]), back + slow);
     assert_eq!(
         endpoints.snapshot().weights(slow, back + slow).values,
         [20, 1, 20]
@@ -122,9 +125,9 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
 }
 
 /// Returns the endpoints of one name, with these priorities.
-fn with_priorities(priorities: &[u32], more: &str) -> EndpointSet {
-    let mut endpoints = endpoints(&format!("targets: ['http://a.test'], {more}"));
-    let address = |(host, &priority)| Address {
+fn endpoint_set_with_priorities(priorities: &[u32], more: &str) -> EndpointSet {
+    let mut endpoints = endpoint_set_from_yaml(&format!("targets: ['http://a.test'], {more}"));
+    let address = |(host, &priority)| EndpointAddress {
         priority,
         ..SocketAddr::from(([10, 0, 0, host], 80)).into()
     };
@@ -135,25 +138,31 @@ fn with_priorities(priorities: &[u32], more: &str) -> EndpointSet {
 
 #[test]
 fn a_standby_is_used_only_while_all_endpoints_before_it_are_out() {
-    let (mut endpoints, now) = (with_priorities(&[0, 0, 10], ""), Instant::now());
+    let (mut endpoints, now) = (endpoint_set_with_priorities(&[0, 0, 10], ""), Instant::now());
     let weights = |endpoints: &EndpointSet| endpoints.snapshot().weights(Duration::ZERO, now).values;
     assert_eq!(weights(&endpoints), [20, 20, 0]);
-    assert!(endpoints.eject(&nth(&endpoints, 0), now));
+    assert!(endpoints.eject(&nth_endpoint(&endpoints, 0), now));
     assert_eq!(weights(&endpoints), [0, 20, 0]);
     // Beyond `share_max`.
-    assert!(endpoints.eject(&nth(&endpoints, 1), now));
+    assert!(endpoints.eject(&nth_endpoint(&endpoints, 1), now));
     assert_eq!(weights(&endpoints), [0, 0, 20]);
-    assert!(!endpoints.readmit(&nth(&endpoints, 2), now) && endpoints.readmit(&nth(&endpoints, 0), now));
+    assert!(
+        !endpoints.readmit(&nth_endpoint(&endpoints, 2), now)
+            && endpoints.readmit(&nth_endpoint(&endpoints, 0), now)
+    );
     assert_eq!(weights(&endpoints), [20, 0, 0]);
 }
 
 #[test]
 fn an_unroutable_address_never_replaces_a_routable_one() {
-    let unroutable = Address::new(ips(&["::2"])[0], 0, |_| false);
-    let (mut endpoints, now) = (with_priorities(&[0, unroutable.priority], ""), Instant::now());
-    endpoints.eject(&nth(&endpoints, 0), now);
+    let unroutable = EndpointAddress::new(parse_addresses(&["::2"])[0], 0, |_| false);
+    let (mut endpoints, now) = (
+        endpoint_set_with_priorities(&[0, unroutable.priority], ""),
+        Instant::now(),
+    );
+    endpoints.eject(&nth_endpoint(&endpoints, 0), now);
     assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 0]);
-    let alone = with_priorities(&[unroutable.priority], "").snapshot();
+    let alone = endpoint_set_with_priorities(&[unroutable.priority], "").snapshot();
     assert_eq!(
         (alone.weights(Duration::ZERO, now).values, alone.is_panic_mode()),
         (vec![20], false)
